@@ -105,7 +105,7 @@ func (a *auditor) begin(ctx context.Context, action string, req *request, before
 
 // reportFailure reports that an entry could not be written to the audit log.
 func (a *auditor) reportFailure(action string, who auth.Caller, err error) {
-	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "error", err)
+	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "err", err)
 	a.journal.Publish(api.Event{
 		Level: "error",
 		Kind:  "audit.failed",

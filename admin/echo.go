@@ -120,7 +120,7 @@ func (s *Server) fail(err error, c echo.Context) {
 
 	p := s.dispatcher.problemFor(c.Request(), err)
 	if p.Status >= http.StatusInternalServerError {
-		s.log.Warn("call failed", "method", c.Request().Method, "path", c.Request().URL.Path, "error", err)
+		s.log.Warn("call failed", "method", c.Request().Method, "path", c.Request().URL.Path, "err", err)
 	}
 	if !c.Response().Committed {
 		writeProblem(c.Response(), p, err)

@@ -156,7 +156,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit},
 		Viewer: viewerOf,
 		Fail: func(r *http.Request, err error) {
-			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "error", err)
+			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "err", err)
 		},
 	})
 	if err != nil {
@@ -181,7 +181,7 @@ func (s *Server) Serve(l net.Listener) {
 	go func() {
 		defer s.serving.Done()
 		if err := s.http.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			s.log.Error("admin listener ended", "address", l.Addr().String(), "error", err)
+			s.log.Error("admin listener ended", "address", l.Addr().String(), "err", err)
 		}
 	}()
 }

@@ -60,7 +60,7 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 			log.Info("shutting down", "reason", context.Cause(ctx))
 			s.selfReport.MarkStopped()
 		case failed = <-s.proc.Failures():
-			log.Warn("shutting down", "reason", failed)
+			log.Warn("shutting down", "err", failed)
 		}
 
 		restart := errors.Is(failed, daemon.ErrRestart) && ctx.Err() == nil && !isSocketActivated
@@ -87,7 +87,7 @@ func watchdog(log *slog.Logger) (end func()) {
 	joined := make(chan struct{})
 	go func() {
 		defer close(joined)
-		systemd.Watch(ctx, systemd.WatchdogInterval(), func(err error) { log.Warn("cannot notify the systemd watchdog", "error", err) })
+		systemd.Watch(ctx, systemd.WatchdogInterval(), func(err error) { log.Warn("cannot notify the systemd watchdog", "err", err) })
 	}()
 	return func() {
 		cancel()
@@ -112,7 +112,7 @@ func (s *System) sameAddresses() config.Config {
 // notify sends a state to the service manager.
 func (s *System) notify(state string) {
 	if err := systemd.Notify(state); err != nil {
-		s.proc.Log.Warn("the service manager could not be notified", "state", state, "error", err)
+		s.proc.Log.Warn("the service manager could not be notified", "state", state, "err", err)
 	}
 }
 

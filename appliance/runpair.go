@@ -127,7 +127,7 @@ func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same res
 		log.Info("shutting down", "reason", context.Cause(ctx))
 		s.selfReport.MarkStopped()
 	case err = <-s.proc.Failures():
-		log.Warn("shutting down", "reason", err)
+		log.Warn("shutting down", "err", err)
 	case <-same.turn.Ended():
 		again = true
 	}

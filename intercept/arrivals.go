@@ -83,7 +83,7 @@ func (a *arrivals) add(x arrival, committed ident.Seq) error {
 // note records the arrival time of the write seq, and logs a failure.
 func (a *arrivals) note(committed, seq ident.Seq, at time.Time) {
 	if err := a.add(arrival{seq, at}, committed); err != nil {
-		a.logger.Warn("the age of the unsent writes was not saved, so the lag may be wrong after a restart", "reason", err)
+		a.logger.Warn("the age of the unsent writes was not saved, so the lag may be wrong after a restart", "err", err)
 	}
 }
 

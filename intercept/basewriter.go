@@ -361,7 +361,7 @@ func (d *baseWriter) salvage(b *base, e extent.Entry, p []byte) error {
 
 		clear(data)
 		d.bad, d.wiped = append(d.bad, at/leaf.BlockSize), append(d.wiped, at/leaf.BlockSize)
-		d.logger.Error("a write is damaged in the log; its block is unreadable until it is repaired or overwritten", "volume", b.id, "offset", at, "reason", err)
+		d.logger.Error("a write is damaged in the log; its block is unreadable until it is repaired or overwritten", "volume", b.id, "offset", at, "err", err)
 	}
 
 	return nil
@@ -397,7 +397,7 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 		}
 
 		d.bad = append(d.bad, block)
-		d.logger.Error("a damaged block of the base was partly overwritten; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off, "reason", damage)
+		d.logger.Error("a damaged block of the base was partly overwritten; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off, "err", damage)
 	}
 
 	return nil

@@ -70,9 +70,9 @@ func (d *destager) run() {
 		news := d.space.note(err)
 		switch {
 		case err != nil && news:
-			d.logger.Error("the disk has no space for the hosts' writes; retrying until it has", "reason", err)
+			d.logger.Error("the disk has no space for the hosts' writes; retrying until it has", "err", err)
 		case err != nil && !vfs.IsNoSpace(err):
-			d.logger.Warn("destage failed; trying again", "reason", err)
+			d.logger.Warn("destage failed; trying again", "err", err)
 		case err == nil && news:
 			d.logger.Info("there is space on the disk again")
 		}

@@ -77,7 +77,7 @@ func (d *destager) evict() {
 	d.evictedAt = committed
 	for _, b := range d.bases.all() {
 		if err := d.evictFrom(b, committed); err != nil {
-			d.logger.Warn("the space of replicated blocks was not freed; trying again after the next commit", "volume", b.id, "reason", err)
+			d.logger.Warn("the space of replicated blocks was not freed; trying again after the next commit", "volume", b.id, "err", err)
 		}
 	}
 }

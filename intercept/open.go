@@ -334,7 +334,7 @@ func (r *replay) record(rec *wal.Record) error {
 // uses written, the time of the last write to the log. Both are at most one epoch too late.
 func (r *replay) restoreWriteTimes(a *arrivals, committed ident.Seq, written time.Time) {
 	if err := a.load(); err != nil {
-		a.logger.Warn("the age of the unsent writes is not known, so the reported lag may be too short", "reason", err)
+		a.logger.Warn("the age of the unsent writes is not known, so the reported lag may be too short", "err", err)
 	}
 
 	for _, l := range r.layers {

@@ -120,7 +120,7 @@ func (v *Volume) repair(off, end int64) {
 			continue
 		}
 		if err := v.restoreBlocks(damaged, end, nil); err != nil {
-			v.group.opt.Logger.Warn("damaged blocks cannot be repaired now", "volume", v.name, "offset", damaged[0], "reason", err)
+			v.group.opt.Logger.Warn("damaged blocks cannot be repaired now", "volume", v.name, "offset", damaged[0], "err", err)
 		}
 	}
 }

@@ -253,7 +253,7 @@ func (s *sealer) due() bool {
 
 func (s *sealer) sealOrWarn() {
 	if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
-		s.logger.Warn("epoch not sealed; trying again", "reason", err)
+		s.logger.Warn("epoch not sealed; trying again", "err", err)
 	}
 }
 

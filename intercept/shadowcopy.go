@@ -270,7 +270,7 @@ func (d *baseWriter) readOld(sv *shadowCopy, r oldRun) ([]byte, error) {
 	var badSectors []int
 	err := sv.from.content(p, off, r.want, nil)
 	if unreadable(err) && d.mayLose(sv) {
-		d.logger.Error("content that is about to be overwritten cannot be read", "volume", sv.from.id, "replicated", sv.committed, "reason", err)
+		d.logger.Error("content that is about to be overwritten cannot be read", "volume", sv.from.id, "replicated", sv.committed, "err", err)
 		badSectors, err = sv.from.readAround(p, off)
 	}
 

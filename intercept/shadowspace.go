@@ -282,7 +282,7 @@ func (d *destager) tendShadows() bool {
 	d.shadows.prune()
 
 	if latchSync(d.log, err) != nil {
-		d.logger.Warn("the space of a shadow was not freed; trying again", "reason", err)
+		d.logger.Warn("the space of a shadow was not freed; trying again", "err", err)
 	}
 	return true
 }

@@ -58,7 +58,7 @@ func (o *outbox) skipIfUnsendable(e *Epoch) {
 				"volume %s is lost; the volume's current content is not affected", e.name, e.vols[i].Name))
 		}
 		if err := o.sealer.sealEmpty(context.Background()); err != nil { // there must be a later end
-			o.logger.Warn("cannot seal a new epoch after a damaged one", "reason", err)
+			o.logger.Warn("cannot seal a new epoch after a damaged one", "err", err)
 		}
 		return
 	}

@@ -57,7 +57,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 			}
 			once.Do(func() {
 				s.opt.Logger.Error("the gateway's copy of a volume is damaged; the provider's is used for replication",
-					"group", s.opt.GroupName, "volume", v.Name, "reason", damage)
+					"group", s.opt.GroupName, "volume", v.Name, "err", damage)
 			})
 		}
 
@@ -81,7 +81,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) (ok bool) {
 	extents, _, err := s.differences(ctx, v, previous.source(), blocksync.Stored)
 	if err != nil {
-		s.opt.Logger.Warn("a volume cannot be compared with the provider; all blocks that may have changed are sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
+		s.opt.Logger.Warn("a volume cannot be compared with the provider; all blocks that may have changed are sent", "group", s.opt.GroupName, "volume", v.Name, "err", err)
 		return false
 	}
 	v.Extents, v.Old = extents, oldView{previous}

@@ -44,7 +44,7 @@ func (l *indexer) load() {
 		entries, _ := l.encoder.IndexEntries()
 		l.log.Info("the index of earlier content is loaded", "entries", entries, "current", current)
 	case !errors.Is(err, fs.ErrNotExist):
-		l.log.Info("the saved index of earlier content cannot be used and is rebuilt from the volumes; no data is affected", "reason", err)
+		l.log.Info("the saved index of earlier content cannot be used and is rebuilt from the volumes; no data is affected", "err", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func (l *indexer) save(pause func(worked time.Duration) error) (size int64) {
 		w.Saved()
 		l.encoderLock.Unlock()
 	case !errors.Is(err, context.Canceled) && !errors.Is(err, codec.ErrIndexReplaced):
-		l.log.Warn("the index of earlier content was not saved; no data is affected, but more bytes are sent after a restart", "reason", err)
+		l.log.Warn("the index of earlier content was not saved; no data is affected, but more bytes are sent after a restart", "err", err)
 	}
 
 	return size

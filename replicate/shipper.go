@@ -263,7 +263,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		case errors.Is(err, rpc.ErrStaleTerm):
 			s.opt.Group.Fence(err)
 			s.setState(Fenced, err)
-			s.opt.Logger.Error("fenced: writes are refused from now on", "group", s.opt.GroupName, "reason", err)
+			s.opt.Logger.Error("fenced: writes are refused from now on", "group", s.opt.GroupName, "err", err)
 			return err
 		case s.opt.Group.Err() != nil:
 			s.setState(Stopped, err)
@@ -271,11 +271,11 @@ func (s *Shipper) Run(ctx context.Context) error {
 		case diverged(err):
 			s.opt.Group.Fence(err)
 			s.setState(Blocked, err)
-			s.opt.Logger.Error("the group is read-only until an operator decides", "group", s.opt.GroupName, "reason", err)
+			s.opt.Logger.Error("the group is read-only until an operator decides", "group", s.opt.GroupName, "err", err)
 			return err
 		case needsOperator(err):
 			s.setState(Blocked, err)
-			s.opt.Logger.Error("replication is waiting for an operator", "group", s.opt.GroupName, "reason", err)
+			s.opt.Logger.Error("replication is waiting for an operator", "group", s.opt.GroupName, "err", err)
 			s.awaitOperator(ctx)
 			continue
 		}
@@ -294,7 +294,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		s.refused(err)
 		s.noteDamage(err)
 		s.setState(Connecting, err)
-		s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "reason", err)
+		s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "err", err)
 
 		if time.Since(began) > reconnectDelayMax {
 			delay = reconnectDelayMin

@@ -121,7 +121,7 @@ func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 			}
 
 			sign = false
-			s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "reason", err)
+			s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "err", err)
 		}
 	}
 

@@ -84,7 +84,7 @@ func (f files) read(log *slog.Logger) (map[uint64]api.Job, error) {
 		}
 
 		if err != nil {
-			log.Warn("a job's file cannot be read", "file", f.path(id), "error", err)
+			log.Warn("a job's file cannot be read", "file", f.path(id), "err", err)
 			r.Job = api.Job{
 				ID:      name,
 				Kind:    "unknown",

@@ -118,7 +118,7 @@ func (m *Manager) interrupted(j *job) error {
 func (m *Manager) writeUnlessFull(j *job) error {
 	err := m.files.write(&j.Job)
 	if vfs.IsNoSpace(err) {
-		m.opt.Logger.Warn("the disk is full, so a job is not saved", "job", j.ID, "error", err)
+		m.opt.Logger.Warn("the disk is full, so a job is not saved", "job", j.ID, "err", err)
 		return nil
 	}
 	return err
@@ -245,7 +245,7 @@ func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err e
 
 	j.appendLog(j.Ended, text)
 	if werr := m.files.write(&j.Job); werr != nil {
-		m.opt.Logger.Error("the result of a job could not be saved", "job", j.ID, "error", werr)
+		m.opt.Logger.Error("the result of a job could not be saved", "job", j.ID, "err", werr)
 		j.appendLog(m.opt.Now(), "this result could not be saved: "+werr.Error())
 	}
 
@@ -271,7 +271,7 @@ func (m *Manager) pruneLocked() {
 	slices.Sort(over)
 	for _, id := range over[:max(0, len(over)-jobsKept)] {
 		if err := m.files.remove(id); err != nil {
-			m.opt.Logger.Warn("an old job could not be removed", "job", id, "error", err)
+			m.opt.Logger.Warn("an old job could not be removed", "job", id, "err", err)
 			continue
 		}
 		delete(m.mu.byID, id)

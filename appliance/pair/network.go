@@ -69,7 +69,7 @@ func (s *Supervisor) resetHosts() {
 
 	s.tasks.Go(func() {
 		if err := service.Reset(s.ctx, hosts); err != nil && s.ctx.Err() == nil {
-			s.opt.Log.Warn("the hosts' old connections could not be reset, so hosts reconnect only after their own timeout", "error", err)
+			s.opt.Log.Warn("the hosts' old connections could not be reset, so hosts reconnect only after their own timeout", "err", err)
 		}
 	})
 }

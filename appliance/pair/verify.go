@@ -98,7 +98,7 @@ func (s *Supervisor) verifyRegularly() {
 			return seen.mirrors() && time.Since(seen.state.Compared).Abs() >= s.opt.VerifyEvery
 		})
 		if _, err := s.verify(s.ctx, s.opt.ResyncRate/verifySlowdown, func(api.Progress) {}); err != nil && s.ctx.Err() == nil {
-			s.opt.Log.Warn("the scheduled comparison of the copies has failed, and is repeated later", "error", err)
+			s.opt.Log.Warn("the scheduled comparison of the copies has failed, and is repeated later", "err", err)
 			_ = backoff.Sleep(s.ctx, min(verifyRetry, s.opt.VerifyEvery))
 		}
 	}

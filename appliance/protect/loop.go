@@ -175,7 +175,7 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 
 		err := l.runRound(ctx, orders)
 		if errors.As(err, new(*DifferenceError)) {
-			l.Logger.Warn("repairing the copy", "reason", err)
+			l.Logger.Warn("repairing the copy", "err", err)
 			return l.runRound(ctx, orders)
 		}
 
@@ -242,7 +242,7 @@ func (l *loop) setFailure(err error, request string) {
 	switch {
 	case text == l.failure:
 	case err != nil:
-		l.Logger.Warn("no new recovery point; retrying", "reason", err)
+		l.Logger.Warn("no new recovery point; retrying", "err", err)
 	case l.orders.Pause != "": // the step has released the machine, and no round has run
 	default:
 		l.Logger.Info("rounds succeed again")
@@ -370,7 +370,7 @@ func (l *loop) end(ctx context.Context, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	if _, err := l.Target.Report(ctx, l.Machine, api.ProtectorReport{Removed: true}); err != nil && !errors.Is(err, api.ErrNotFound) {
-		l.Logger.Warn("the source is clean, but the gateway could not be informed", "reason", err)
+		l.Logger.Warn("the source is clean, but the gateway could not be informed", "err", err)
 	}
 	return fmt.Errorf("%w: machine %s was %s", ErrEnded, l.Machine, why)
 }
@@ -409,7 +409,7 @@ func (l *loop) report(ctx context.Context) {
 		}
 
 		if delay == 0 && ctx.Err() == nil {
-			l.Logger.Warn("cannot report to the gateway; retrying", "reason", err)
+			l.Logger.Warn("cannot report to the gateway; retrying", "err", err)
 		}
 		if time.Since(answered) >= reportTimeout {
 			l.interrupt(fmt.Errorf("the gateway does not answer: %w", err))

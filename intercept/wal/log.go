@@ -107,7 +107,7 @@ func (l *Log) Err() error { return l.latch.err() }
 // failed logs the latched failure and wakes all waiters.
 func (l *Log) failed(err error) {
 	if !errors.Is(err, ErrClosed) && !errors.Is(err, target.ErrFenced) { // whoever fences the log reports the reason
-		l.opt.Logger.Error("write log failed; no more writes are acknowledged", "dir", l.opt.Dir, "reason", err)
+		l.opt.Logger.Error("write log failed; no more writes are acknowledged", "dir", l.opt.Dir, "err", err)
 	}
 
 	l.mu.Lock()

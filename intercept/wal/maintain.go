@@ -86,7 +86,7 @@ func (l *Log) shrink() bool {
 
 	for _, t := range files {
 		if err := t.apply(); err != nil { // a failure damages no record
-			l.opt.Logger.Warn("cannot free the unused disk space of an idle write log", "file", t.name, "reason", err)
+			l.opt.Logger.Warn("cannot free the unused disk space of an idle write log", "file", t.name, "err", err)
 		}
 		l.share.Add(-t.gain)
 	}

@@ -138,7 +138,7 @@ func (r *recovery) noteUncheckedEnd(last *segment) {
 		end.Segments = append(end.Segments, segmentUse{filepath.Base(s.name), s.Number, s.Incarnation})
 	}
 	if err := durable.On(opt.FS).ReplaceJSON(filepath.Join(opt.Dir, fmt.Sprint(uncheckedPrefix, last.Number)), end); err != nil {
-		opt.Logger.Warn("the end of the write log will not be compared with the partner's", "reason", err)
+		opt.Logger.Warn("the end of the write log will not be compared with the partner's", "err", err)
 	}
 }
 
@@ -167,7 +167,7 @@ func (l *Log) checkEnd(fs MirroredFS, path string) error {
 
 	var end uncheckedEnd
 	if err := json.NewDecoder(io.NewSectionReader(f, 0, uncheckedBytesMax)).Decode(&end); err != nil {
-		l.opt.Logger.Warn("the end of the write log cannot be compared with the partner's", "file", path, "reason", err)
+		l.opt.Logger.Warn("the end of the write log cannot be compared with the partner's", "file", path, "err", err)
 	}
 
 	f.Close()

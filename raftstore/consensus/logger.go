@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -28,7 +29,18 @@ func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if level >= hclog.Error && !closedByUs(args) {
 		to = slog.LevelWarn
 	}
-	s.log.Log(context.Background(), to, "raft: "+msg, args...)
+	s.log.Log(context.Background(), to, "raft: "+msg, withErrKey(args)...)
+}
+
+// withErrKey returns the keys and values of a message with "err" in place of Raft's key "error".
+func withErrKey(args []any) []any {
+	args = slices.Clone(args)
+	for i := 0; i < len(args); i += 2 {
+		if args[i] == "error" {
+			args[i] = "err"
+		}
+	}
+	return args
 }
 
 // closedByUs reports whether a log message is about a connection that this node closed.

@@ -151,7 +151,7 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	switch {
 	case err != nil:
 		if c.Logger != nil {
-			c.Logger.Error("the key command has failed", "program", c.args[0], "action", what, "error", err, "output", strings.TrimSpace(string(complaint.kept)))
+			c.Logger.Error("the key command has failed", "program", c.args[0], "action", what, "err", err, "output", strings.TrimSpace(string(complaint.kept)))
 		}
 		return nil, fmt.Errorf("%w; the node's log has its output", err)
 	case len(out.kept) == 0 || out.more:

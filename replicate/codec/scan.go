@@ -118,7 +118,7 @@ func (e *Encoder) AddScan(s *Scan) int64 {
 	}
 	s.index.learn(peaks{s.volume, s.from, int64(s.index.sub), s.peaks})
 	if s.failed != nil {
-		e.log.Warn("not all earlier content is indexed yet: copies of the rest are sent as new data", "reason", s.failed)
+		e.log.Warn("not all earlier content is indexed yet: copies of the rest are sent as new data", "err", s.failed)
 	}
 	s.index.scanned[s.volume] = s.to
 	return s.to - s.from

@@ -74,7 +74,7 @@ func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 			c.drop(t)
 			return err
 		}
-		c.srv.opt.Logger.Warn("iscsi data out of order", "initiator", c.id.initiator, "error", err)
+		c.srv.opt.Logger.Warn("iscsi data out of order", "initiator", c.id.initiator, "err", err)
 		t.op.Status, t.op.Sense = scsi.CheckCondition, scsi.Sense{Code: scsi.DataPhaseError}
 		c.finish(t)
 		return nil

@@ -90,7 +90,7 @@ func (s *Server) Serve(l net.Listener) error {
 			return fmt.Errorf("accepting iscsi connections: %w", err)
 		}
 
-		s.opt.Logger.Warn("iscsi accept failed", "error", err)
+		s.opt.Logger.Warn("iscsi accept failed", "err", err)
 		select { // out of file descriptors: wait for some to be closed
 		case <-s.quit:
 			return ErrClosed
@@ -120,7 +120,7 @@ func (s *Server) admit(nc net.Conn) {
 	}
 
 	if err := target.WatchPeer(nc, s.opt.DropAfter); err != nil {
-		s.opt.Logger.Debug("a dead host will be detected late", "error", err)
+		s.opt.Logger.Debug("a dead host will be detected late", "err", err)
 	}
 
 	c := newConn(s, nc)

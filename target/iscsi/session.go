@@ -226,7 +226,7 @@ func (s *Server) Drop(iqn string) {
 
 	if u, ok := s.mu.units[iqn]; ok {
 		if err := u.unit.DropReservations(); err != nil {
-			s.opt.Logger.Warn("the reservations of a dropped target remain in effect", "target", iqn, "error", err)
+			s.opt.Logger.Warn("the reservations of a dropped target remain in effect", "target", iqn, "err", err)
 		}
 	}
 

@@ -173,9 +173,9 @@ func (h *handshake) refuseExport(o option, name string, err error) error {
 	case errors.Is(err, ErrUnknownExport):
 		return h.refuse(o, repErrUnknown, err.Error())
 	case errors.As(err, &r):
-		h.log.Info("client refused", "export", name, "why", r.Text)
+		h.log.Info("client refused", "export", name, "reason", r.Text)
 		return h.refuse(o, repErrPolicy, r.Text)
 	}
-	h.log.Warn("export cannot be opened", "export", name, "error", err)
+	h.log.Warn("export cannot be opened", "export", name, "err", err)
 	return h.refuse(o, repErrPolicy, "the export cannot be opened now")
 }

@@ -333,5 +333,5 @@ func (c *conn) note(r *request, err error) {
 	if errnoOf(err, r.cmd) == eIO {
 		level = slog.LevelWarn
 	}
-	c.log.Log(c.ctx, level, "request failed", "command", uint16(r.cmd), "offset", r.off, "length", r.n, "error", err)
+	c.log.Log(c.ctx, level, "request failed", "command", uint16(r.cmd), "offset", r.off, "length", r.n, "err", err)
 }

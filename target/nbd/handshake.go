@@ -242,7 +242,7 @@ func (h *handshake) reply(o option, kind optionReply, data []byte) error {
 
 // refuse queues an error reply with a human-readable message.
 func (h *handshake) refuse(o option, kind optionReply, why string) error {
-	h.log.Debug("option refused", "option", uint32(o), "reply", fmt.Sprintf("%#x", uint32(kind)), "why", why)
+	h.log.Debug("option refused", "option", uint32(o), "reply", fmt.Sprintf("%#x", uint32(kind)), "reason", why)
 	return h.reply(o, kind, []byte(messageOf(errors.New(why))))
 }
 

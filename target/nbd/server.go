@@ -98,7 +98,7 @@ func (s *Server) Serve(l net.Listener) error {
 		var temporary net.Error
 		if errors.As(err, &temporary) && temporary.Timeout() || isExhausted(err) {
 			pause = backoff.Policy{First: 5 * time.Millisecond, Max: time.Second}.Next(pause)
-			s.opt.Logger.Warn("accept failed, will try again", "error", err, "after", pause)
+			s.opt.Logger.Warn("accept failed, will try again", "err", err, "after", pause)
 			if !s.wait(pause) {
 				return ErrServerClosed
 			}
@@ -237,7 +237,7 @@ func (s *Server) handle(conn net.Conn) {
 
 	_ = conn.SetDeadline(time.Now().Add(s.opt.HandshakeTimeout))
 	if err := target.WatchPeer(conn, s.opt.StallTimeout); err != nil {
-		log.Debug("a dead host will be detected late", "error", err)
+		log.Debug("a dead host will be detected late", "err", err)
 	}
 
 	keepOpen := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
@@ -264,7 +264,7 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 
 	tr, err := newTransport(conn, s.opt.StallTimeout)
 	if err != nil {
-		log.Warn("connection cannot be served", "error", err)
+		log.Warn("connection cannot be served", "err", err)
 		t.end()
 		_ = conn.Close()
 		return
@@ -273,7 +273,7 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 	log = log.With("export", t.export.Name)
 	c := &session{conn: newConn(s, t, tr, log), since: time.Now()}
 	if err := s.addSession(c); err != nil {
-		log.Warn("connection refused", "error", err)
+		log.Warn("connection refused", "err", err)
 		t.end()
 		_ = tr.Close()
 		return
@@ -313,7 +313,7 @@ func logEnd(log *slog.Logger, what string, err error) {
 		errors.Is(err, ErrUnknownExport) {
 		level = slog.LevelDebug
 	}
-	log.Log(context.Background(), level, what, "error", err)
+	log.Log(context.Background(), level, what, "err", err)
 }
 
 func (s *Server) addSession(c *session) error {

@@ -70,7 +70,7 @@ func (s *Port) Start(backend admin.Backend) error {
 
 	page := scheme + s.pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
 
-	log := s.proc.Log.With("room", "admin")
+	log := s.proc.Log.With("component", "admin")
 	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
 	gate, err := auth.Open(auth.Options{
 		Dir:      dir,
@@ -199,7 +199,7 @@ func (s *Port) Announce() error {
 		return err
 	}
 
-	s.proc.Log.Error("the data directory is full, so commands on this machine cannot find the daemon until space is freed", "error", err)
+	s.proc.Log.Error("the data directory is full, so commands on this machine cannot find the daemon until space is freed", "err", err)
 	var retries daemon.Closers
 	retries.Every("retries", time.Second, func(context.Context) {
 		if s.run.Load() == nil {
@@ -259,7 +259,7 @@ func (s *Port) adminTLS(l net.Listener) (net.Listener, error) {
 			return
 		}
 		if err := run.SetCertificate(pem); err != nil {
-			s.proc.Log.Warn("commands on this machine do not know the new certificate of the admin port", "error", err)
+			s.proc.Log.Warn("commands on this machine do not know the new certificate of the admin port", "err", err)
 		}
 	}
 

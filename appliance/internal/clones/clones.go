@@ -83,7 +83,7 @@ func (s *CloneManager) Start() error {
 		Cached:     s.proc.Config.Writes == config.WritesCached,
 		Space:      reserve.Measure,
 		Now:        s.proc.Clock.Now,
-		Logger:     s.proc.Log.With("room", "clones"),
+		Logger:     s.proc.Log.With("component", "clones"),
 		ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 	})
 	if err != nil {

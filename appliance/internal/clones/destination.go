@@ -86,7 +86,7 @@ func (s *CloneManager) KeepFilling(name string, done func() error) {
 				return nil
 			}
 
-			s.proc.Log.Warn("cannot fill a clone; trying again", "clone", name, "error", err)
+			s.proc.Log.Warn("cannot fill a clone; trying again", "clone", name, "err", err)
 			_ = backoff.Sleep(ctx, delay) // the next attempt notices the end of ctx
 		}
 	})

@@ -11,7 +11,7 @@ import (
 func (s *CloneManager) DamagedFiles(ctx context.Context, scrub bool) (paths []string, err error) {
 	if scrub {
 		if err := s.set.Scrub(ctx, int64(s.proc.Config.Pair.ResyncRate)); err != nil {
-			s.proc.Log.Warn("the scrub of the clones before a resync is incomplete", "error", err)
+			s.proc.Log.Warn("the scrub of the clones before a resync is incomplete", "err", err)
 		}
 	}
 

@@ -76,7 +76,7 @@ func (m *Mirror) Sync(ctx context.Context) {
 	}
 
 	if err != nil {
-		m.Proc.Log.Debug("the cluster's settings were not copied; retrying", "error", err)
+		m.Proc.Log.Debug("the cluster's settings were not copied; retrying", "err", err)
 	}
 }
 

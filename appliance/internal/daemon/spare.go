@@ -31,7 +31,7 @@ func (p *Process) ReserveForRecords() {
 			err = p.Spare.Refill()
 		}
 		if err != nil {
-			p.Log.Debug("cannot reserve space for records", "error", err) // the status reports a full or failing disk
+			p.Log.Debug("cannot reserve space for records", "err", err) // the status reports a full or failing disk
 		}
 	}
 

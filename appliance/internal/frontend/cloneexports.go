@@ -43,7 +43,7 @@ func (s *Servers) StartForClones() error {
 
 		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{
 			MemoryTotal: s.proc.Memory.ISCSI,
-			Logger:      s.proc.Log.With("room", "iscsi"),
+			Logger:      s.proc.Log.With("component", "iscsi"),
 			Attach:      s.AttachISCSI,
 			Denied:      s.admission.deniedISCSI,
 		})

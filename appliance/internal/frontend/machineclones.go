@@ -51,7 +51,7 @@ func (m machineClones) closeIfProtected(d *clone.Device) {
 			return
 		}
 		if err := cmp.Or(m.proc.Files.MkdirAll(filepath.Dir(marker)), m.proc.Files.Replace(marker, nil)); err != nil {
-			m.proc.Log.Warn("after a restart, this clone of a protected machine is open until the cluster answers", "clone", d.Name(), "error", err)
+			m.proc.Log.Warn("after a restart, this clone of a protected machine is open until the cluster answers", "clone", d.Name(), "err", err)
 		}
 	}
 

@@ -122,7 +122,7 @@ func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 
 	opt := nbd.Options{
 		TotalBytes:  s.proc.Memory.NBD,
-		Logger:      s.proc.Log.With("room", "nbd"),
+		Logger:      s.proc.Log.With("component", "nbd"),
 		Authorize:   s.admission.authorize,
 		Attach:      s.admission.attachNBD,
 		BeforeReply: s.proc.BeforeReply,
@@ -153,7 +153,7 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	first, all := addressesOf(list)
 
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
-		Logger:              s.proc.Log.With("room", "iscsi"),
+		Logger:              s.proc.Log.With("component", "iscsi"),
 		Attach:              s.AttachISCSI,
 		Reservations:        of.Reservations,
 		Modes:               modeStore{of.File, s.groups},

@@ -82,7 +82,7 @@ func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.En
 
 	if g := was.Group; g != nil {
 		if err := g.Stop("is being deleted with its group"); err != nil {
-			gw.proc.Log.Warn("a deleted group was not closed cleanly", "group", g.Name, "error", err)
+			gw.proc.Log.Warn("a deleted group was not closed cleanly", "group", g.Name, "err", err)
 		}
 		entry.Home.PurgeIfEmpty(ctx, was.ID)
 	}

@@ -99,7 +99,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	gw.proc.Closers.Every("detaching the disks of deleted volumes", cluster.PollInterval, gw.groups.SweepOrphanedDisks)
 
 	if err := gw.shared.ForgetUnconfigured(); err != nil {
-		gw.proc.Log.Warn("cannot update the list of deleted volumes", "error", err)
+		gw.proc.Log.Warn("cannot update the list of deleted volumes", "err", err)
 	}
 	return gw.checkConfiguredDisks()
 }

@@ -194,7 +194,7 @@ func (g *Group) Stop(why string) error {
 				defer reopen()
 				break
 			}
-			g.Proc.Log.Warn("a group waits for its hosts before it closes", "group", g.Name, "error", err)
+			g.Proc.Log.Warn("a group waits for its hosts before it closes", "group", g.Name, "err", err)
 		}
 	}
 
@@ -223,7 +223,7 @@ func (g *Group) startShipper() error {
 	g.client = client
 	g.closing.Add("connection to the provider", hangUp)
 	packaging, chosen := g.Shared.codec, g.Shared.File.Get()
-	packaging.Logger = g.Proc.Log.With("room", "codec", "group", g.Name)
+	packaging.Logger = g.Proc.Log.With("component", "codec", "group", g.Name)
 	file, remote := g.Record.Get(), replicate.NewRemote(g.client)
 	remote.Now, remote.Ballot = g.Proc.Clock.Now, g.Proc.HeldBallot
 	g.Remote = remote
@@ -257,7 +257,7 @@ func (g *Group) startShipper() error {
 		SendAll:      g.Proc.Config.Lending == "off",
 		Codec:        packaging,
 		Carried:      g.Home.Traffic.Delivered,
-		Logger:       g.Proc.Log.With("room", "replicate", "group", g.Name),
+		Logger:       g.Proc.Log.With("component", "replicate", "group", g.Name),
 	})
 
 	g.Home.Traffic.SetScheduler(g.Shipper.Schedule)

@@ -113,7 +113,7 @@ func (g *Home) PathOptions() intercept.Options {
 		Weight:        g.weight(),
 		EpochInterval: g.epoch(),
 		EpochBytes:    int64(g.Proc.Config.EpochBytes),
-		Logger:        g.Proc.Log.With("room", "intercept", "group", g.Name),
+		Logger:        g.Proc.Log.With("component", "intercept", "group", g.Name),
 		OnDegraded:    g.degraded,
 		Now:           g.Proc.Clock.Now,
 		Cached:        func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
@@ -154,7 +154,7 @@ func (g *Group) RecordVolumes() {
 		return
 	}
 	if err := g.Record.Change(func(f *Record) { f.Volumes = now }); err != nil {
-		g.Proc.Log.Warn("the volumes of a group could not be saved in its record", "group", g.Name, "error", err)
+		g.Proc.Log.Warn("the volumes of a group could not be saved in its record", "group", g.Name, "err", err)
 	}
 }
 
@@ -173,7 +173,7 @@ func (g *Home) RecordRuledVolumes() {
 		}
 	})
 	if err != nil {
-		g.Proc.Log.Warn("the volumes of a group could not be saved in its record", "group", g.Name, "error", err)
+		g.Proc.Log.Warn("the volumes of a group could not be saved in its record", "group", g.Name, "err", err)
 	}
 }
 

@@ -55,7 +55,7 @@ func (h *hooks) Run(ctx context.Context, name string, env ...string) error {
 	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.home.Name, "WEIR_HOOK="+name), env...)
 	daemon.KillWithChildren(c) // so that no child can freeze anything after the thaw
 	out, err := c.CombinedOutput()
-	h.proc.Log.Info("hook has run", "group", h.home.Name, "hook", name, "error", err, "output", lastPart(out))
+	h.proc.Log.Info("hook has run", "group", h.home.Name, "hook", name, "err", err, "output", lastPart(out))
 
 	if err != nil {
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "check what %s is doing, and try again", path)

@@ -16,7 +16,7 @@ import (
 func (g *Group) leaveLostCluster() error {
 	lost, err := certs.LostClusters(daemon.CertsDir(g.Proc.Config))
 	if err != nil {
-		g.Proc.Log.Warn("the list of lost clusters cannot be read", "error", err) // a group of such a cluster asks for a decision
+		g.Proc.Log.Warn("the list of lost clusters cannot be read", "err", err) // a group of such a cluster asks for a decision
 	}
 	if f := g.Record.Get(); !slices.Contains(lost, f.Cluster) || f.ReadOnly != nil && f.Act == ActNone {
 		return nil

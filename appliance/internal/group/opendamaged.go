@@ -105,6 +105,6 @@ func (g *Shared) noteAccessRules(exist bool) {
 		return
 	}
 	if err := g.File.Change(func(f *GatewayFile) { f.HasAccessRules = exist }); err != nil {
-		g.Proc.Log.Warn("cannot record whether the gateway has access rules", "error", err)
+		g.Proc.Log.Warn("cannot record whether the gateway has access rules", "err", err)
 	}
 }

@@ -50,7 +50,7 @@ func (s *Set) SweepOrphanedDisks(ctx context.Context) {
 			continue
 		}
 		if err := s.DetachOrphanedDisks(ctx, g); err != nil && ctx.Err() == nil {
-			g.Proc.Log.Warn("the standby disk of a deleted volume is not detached yet", "group", g.Name, "error", err)
+			g.Proc.Log.Warn("the standby disk of a deleted volume is not detached yet", "group", g.Name, "err", err)
 		}
 	}
 }
@@ -111,6 +111,6 @@ func (g *Home) PurgeIfEmpty(ctx context.Context, id ident.GroupID) {
 		_, err = g.Cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]})
 	}
 	if err != nil && !errors.Is(err, rpc.ErrUnknown) {
-		g.Proc.Log.Info("an empty group is still listed at the provider", "group", id, "reason", err)
+		g.Proc.Log.Info("an empty group is still listed at the provider", "group", id, "err", err)
 	}
 }

@@ -48,7 +48,7 @@ func (g *Group) WatchHolder(migration func() string) {
 			return
 		}
 		if err := g.MarkOutdated(); err != nil {
-			g.Proc.Log.Warn("cannot record that the volumes are outdated; retrying", "group", g.Name, "error", err)
+			g.Proc.Log.Warn("cannot record that the volumes are outdated; retrying", "group", g.Name, "err", err)
 		}
 	})
 }

@@ -92,7 +92,7 @@ func (g *Group) EndDecisionIfPurged() {
 		return
 	}
 	if err := g.actDone(); err != nil {
-		g.Proc.Log.Warn("the decision about a purged group is still pending", "group", g.Name, "error", err)
+		g.Proc.Log.Warn("the decision about a purged group is still pending", "group", g.Name, "err", err)
 	}
 }
 

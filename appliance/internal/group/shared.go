@@ -161,7 +161,7 @@ func (g *Shared) RecordBoot() (lostMemory bool, err error) {
 	}
 
 	if vfs.IsNoSpace(err) { // hosts must be able to read and discard
-		g.Proc.Log.Warn("the disk is full, so a crash of this computer may not be reported at the next start", "error", err)
+		g.Proc.Log.Warn("the disk is full, so a crash of this computer may not be reported at the next start", "err", err)
 		return last != "", nil
 	}
 

@@ -67,7 +67,7 @@ func (p *publisher) publish(ctx context.Context) {
 
 	if err != nil && ctx.Err() == nil {
 		p.retryAt = time.Now().Add(upgradePoll)
-		p.proc.Log.Debug("cannot update the records of machines", "error", err)
+		p.proc.Log.Debug("cannot update the records of machines", "err", err)
 	}
 }
 

@@ -62,7 +62,7 @@ func (a *Alerter) Start() error {
 	}
 
 	a.rules = rules
-	a.Sender = alerts.NewSender(alerts.Receivers(a.proc.Config.Alerts), a.save, a.proc.Log.With("room", "alerts"))
+	a.Sender = alerts.NewSender(alerts.Receivers(a.proc.Config.Alerts), a.save, a.proc.Log.With("component", "alerts"))
 	a.loadReceivers()
 	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
 

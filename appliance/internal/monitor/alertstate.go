@@ -65,7 +65,7 @@ func (a *Alerter) restore() error {
 // from being sent.
 func (a *Alerter) save() {
 	if err := a.persist(); err != nil {
-		a.proc.Log.Error("cannot save the alerts", "room", "alerts", "error", err)
+		a.proc.Log.Error("cannot save the alerts", "component", "alerts", "err", err)
 	}
 }
 

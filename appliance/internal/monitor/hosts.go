@@ -153,7 +153,7 @@ func (p *hostPublisher) publish(ctx context.Context) {
 		return nil
 	})
 	if err != nil {
-		p.proc.Log.Debug("cannot report the alerts to the cluster", "error", err)
+		p.proc.Log.Debug("cannot report the alerts to the cluster", "err", err)
 		return
 	}
 

@@ -74,7 +74,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
 		Now:               s.proc.Clock.Now,
-		Logger:            s.proc.Log.With("room", "provider"),
+		Logger:            s.proc.Log.With("component", "provider"),
 	}
 
 	if s.proc.Config.Join != "" {

@@ -55,7 +55,7 @@ func (s *Scheduler) sweepDeletedVolumes(ctx context.Context, g *group.Group) {
 	began := time.Now()
 	err := s.sweep(ctx, g, retained)
 	if s.record(key, err) && ctx.Err() == nil {
-		g.Proc.Log.Info("the recovery points of deleted volumes are kept until they can be listed", "group", g.Name, "reason", err)
+		g.Proc.Log.Info("the recovery points of deleted volumes are kept until they can be listed", "group", g.Name, "err", err)
 	}
 
 	if err == nil {

@@ -157,7 +157,7 @@ func (s *Scheduler) deleteExpired(ctx context.Context, g *group.Group) {
 	}
 
 	if s.record(key, first) {
-		g.Proc.Log.Info("an expired snapshot is kept until it can be deleted", "group", g.Name, "reason", first)
+		g.Proc.Log.Info("an expired snapshot is kept until it can be deleted", "group", g.Name, "err", first)
 	}
 }
 
@@ -202,7 +202,7 @@ func recordScheduleError(g *group.Group, sch group.Schedule, text string) {
 		return list
 	})
 	if err != nil {
-		g.Proc.Log.Warn("cannot record the outcome of a schedule", "group", g.Name, "schedule", sch.Name, "error", err)
+		g.Proc.Log.Warn("cannot record the outcome of a schedule", "group", g.Name, "schedule", sch.Name, "err", err)
 	}
 }
 

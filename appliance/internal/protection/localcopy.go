@@ -223,7 +223,7 @@ func (m *machine) restoreLeaves(ctx context.Context) {
 		}
 
 		if err != nil {
-			m.log.Debug("lost hashes were not fetched from the provider", "volume", v.Name(), "error", err)
+			m.log.Debug("lost hashes were not fetched from the provider", "volume", v.Name(), "err", err)
 		}
 	}
 }

@@ -271,7 +271,7 @@ func (m *machine) watch() {
 		m.changing.Unlock()
 
 		if err != nil {
-			m.log.Debug("the protection could not be updated; retrying", "machine", m.name, "error", err)
+			m.log.Debug("the protection could not be updated; retrying", "machine", m.name, "err", err)
 		}
 	}
 }

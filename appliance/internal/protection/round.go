@@ -470,7 +470,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 
 	before := m.checks.Load()
 	if err := errors.Join(m.noteCheckedLocked(r, in.Checked), m.settleUnverifiedLocked(r)); err != nil { // the round is a point all the same
-		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
+		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "err", err)
 	}
 	if sealed.Compare == "" {
 		m.reportComparedSoon(before)

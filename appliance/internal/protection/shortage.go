@@ -37,7 +37,7 @@ func (s *Service) WatchSpace(ctx context.Context) {
 		}
 		free := m.sys.Space().Free
 		if err := m.giveUpCopy(); err != nil {
-			m.log.Warn("the local copy of a machine could not be given up", "machine", m.name, "error", err)
+			m.log.Warn("the local copy of a machine could not be given up", "machine", m.name, "err", err)
 		}
 		for backoff.Sleep(ctx, evictionQuiet) == nil && m.sys.Space().Free > free {
 			free = m.sys.Space().Free

@@ -91,7 +91,7 @@ func (s *scheduler) load(g *group.Group) (at schedule) {
 func (s *scheduler) store(g *group.Group, at schedule) {
 	s.remember(g, at)
 	if err := g.Proc.Files.ReplaceJSON(schedulePath(g), at); err != nil {
-		g.Proc.Log.Debug("the schedule of the scrubs is not recorded", "group", g.Name, "error", err)
+		g.Proc.Log.Debug("the schedule of the scrubs is not recorded", "group", g.Name, "err", err)
 	}
 }
 

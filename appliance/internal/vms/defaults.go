@@ -23,7 +23,7 @@ func (s *Service) applyDefaults() {
 			continue
 		}
 		if err := s.protections.FollowDefaultStandby(g.GetName(), defaultStandby(standby, g)); err != nil {
-			s.proc.Log.Debug("cannot apply the default standby directory; retrying", "machine", g.GetName(), "reason", err)
+			s.proc.Log.Debug("cannot apply the default standby directory; retrying", "machine", g.GetName(), "err", err)
 		}
 	}
 }

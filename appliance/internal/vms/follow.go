@@ -84,7 +84,7 @@ func (s *Service) follow(ctx context.Context) {
 				return nil
 			})
 			if err != nil && publishing.Err() == nil {
-				s.proc.Log.Warn("cannot report where a machine runs; retrying", "group", id, "reason", err)
+				s.proc.Log.Warn("cannot report where a machine runs; retrying", "group", id, "err", err)
 			}
 		}
 
@@ -371,7 +371,7 @@ func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localV
 		}
 
 		if err := p.drop(ctx, machine, !left && p.hasUnsent(machine)); err != nil {
-			p.proc.Log.Warn("cannot delete the copy of a machine that has moved; retrying", "machine", machine, "reason", err)
+			p.proc.Log.Warn("cannot delete the copy of a machine that has moved; retrying", "machine", machine, "err", err)
 			return p.unchanged(g)
 		}
 

@@ -52,7 +52,7 @@ func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 	for machine, g := range due {
 		state, err := s.keepGuard(ctx, machine, g)
 		if err != nil && ctx.Err() == nil {
-			s.proc.Log.Warn("cannot keep the source of a failed-over machine from running; retrying", "machine", machine, "reason", err)
+			s.proc.Log.Warn("cannot keep the source of a failed-over machine from running; retrying", "machine", machine, "err", err)
 		}
 		states[machine] = state
 	}

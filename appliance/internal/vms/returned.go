@@ -25,7 +25,7 @@ func (s *Service) StartReturned(ctx context.Context, c vm.Config, disks map[stri
 	return power.Domain{Libvirt: c.Libvirt, UUID: c.UUID}.StartAfter(ctx, func(ctx context.Context) {
 		s.returned.Store(c.UUID, returnedVM{c.Owner, since, states})
 		if err := errors.Join(unknown, track(ctx)); err != nil {
-			s.proc.Log.Info("the first round after a failback may read whole disks", "uuid", c.UUID, "reason", err)
+			s.proc.Log.Info("the first round after a failback may read whole disks", "uuid", c.UUID, "err", err)
 		}
 	})
 }

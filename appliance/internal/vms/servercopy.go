@@ -179,7 +179,7 @@ func (p *pass) visitReturning(ctx context.Context, g *rpc.GroupStatus) sighting 
 	}
 
 	if err := p.drop(ctx, machine, p.hasUnsent(machine)); err != nil {
-		p.proc.Log.Warn("cannot delete the copy of a server that has returned; retrying", "machine", machine, "reason", err)
+		p.proc.Log.Warn("cannot delete the copy of a server that has returned; retrying", "machine", machine, "err", err)
 		return seen
 	}
 

@@ -188,7 +188,7 @@ func (s *Service) runSaving(machine string, r record, save *saving) {
 			return
 		}
 		if err := s.proc.Files.RemoveAll(s.dir(machine)); err != nil {
-			s.proc.Log.Warn("cannot delete the settings of a VM that is no longer protected", "machine", machine, "reason", err)
+			s.proc.Log.Warn("cannot delete the settings of a VM that is no longer protected", "machine", machine, "err", err)
 		}
 	}()
 }

@@ -43,7 +43,7 @@ func (p *pass) keepSiteGuards(ctx context.Context, machines []*rpc.GroupStatus) 
 	maps.Copy(due, p.host.Guards)
 	for uuid, g := range due {
 		if err := p.keepSiteGuard(ctx, g); err != nil && ctx.Err() == nil {
-			p.proc.Log.Warn("cannot keep a VM with outdated or half-written disks from running; retrying", "uuid", uuid, "reason", err)
+			p.proc.Log.Warn("cannot keep a VM with outdated or half-written disks from running; retrying", "uuid", uuid, "err", err)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func loadStatistics[T any](s *Service, name string) T {
 		return saved
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		s.proc.Log.Warn("the traffic statistics cannot be read, and start again at zero", "error", err)
+		s.proc.Log.Warn("the traffic statistics cannot be read, and start again at zero", "err", err)
 	}
 	return none
 }
@@ -129,7 +129,7 @@ func (s *Service) saveTraffic() {
 		err = errors.Join(err, s.proc.Files.ReplaceJSON(s.statisticsPath(trafficFile), hours))
 	}
 	if err != nil {
-		s.proc.Log.Warn("cannot save the traffic statistics", "error", err)
+		s.proc.Log.Warn("cannot save the traffic statistics", "err", err)
 	}
 }
 

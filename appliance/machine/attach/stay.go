@@ -246,7 +246,7 @@ func (s *supervisor) report(ctx context.Context, err error) error {
 		return err
 	case err.Error() != s.problem:
 		s.problem = err.Error()
-		s.log.Warn("cannot connect, and will keep trying", "error", err)
+		s.log.Warn("cannot connect, and will keep trying", "err", err)
 	}
 
 	return nil

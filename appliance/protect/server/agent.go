@@ -163,7 +163,7 @@ func Run(ctx context.Context, log *slog.Logger) error {
 	defer held.Close()
 
 	if err := Thaw(); err != nil {
-		log.Error("a file system may still be frozen", "error", err)
+		log.Error("a file system may still be frozen", "err", err)
 	}
 
 	gateway, err := in.connect()
@@ -178,7 +178,7 @@ func Run(ctx context.Context, log *slog.Logger) error {
 	log.Info("the agent has started", "machine", in.Machine, "gateway", in.Gateway)
 	err = s.run(ctx, remote.Target{Client: gateway})
 	if errors.Is(err, protect.ErrEnded) {
-		log.Info("the agent has removed itself from this server", "reason", err)
+		log.Info("the agent has removed itself from this server", "err", err)
 	} else if ctx.Err() == nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func (s *source) followDisks() error {
 	}
 
 	if err != nil {
-		s.log.Warn("cannot update the agent's settings; a disk without a serial number may not be recognized after a reboot", "reason", err)
+		s.log.Warn("cannot update the agent's settings; a disk without a serial number may not be recognized after a reboot", "err", err)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (s *source) freeze(ctx context.Context) error {
 	slices.Reverse(mounts) // the root file system last, so that it is frozen for the shortest time
 	start := time.Now()
 	err = freeze.Run(ctx, freezer, freeze.Request{Mounts: mounts, Limit: s.MaxPause, Records: s.host.Path(runDir)})
-	s.log.Debug("the freezer has ended", "after", time.Since(start), "error", err)
+	s.log.Debug("the freezer has ended", "after", time.Since(start), "err", err)
 	return err
 }
 

@@ -50,7 +50,7 @@ type Source struct {
 func NewSource(machine string, c Config, files durable.Files, dir string, log *slog.Logger) *Source {
 	st, err := loadState(files, dir, func(repair string) { log.Warn(repair, "machine", machine) })
 	if err != nil {
-		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
+		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "err", err)
 		st = state{Seen: seenLeaving}
 	}
 

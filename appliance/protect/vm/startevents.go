@@ -69,7 +69,7 @@ func (s *Source) awaitStart(ctx context.Context, id libvirt.UUID, events <-chan 
 	for due := true; ; { // the start may have preceded the subscription
 		if due {
 			if err := s.TrackStart(ctx); err != nil && ctx.Err() == nil {
-				s.log.Info("a disk may have to be read again after the VM's start", "machine", s.machine, "reason", err)
+				s.log.Info("a disk may have to be read again after the VM's start", "machine", s.machine, "err", err)
 			}
 		}
 

@@ -48,7 +48,7 @@ func (s *DiskService) candidatesAt(ctx context.Context, node meta.Node, gateway 
 		return rpc.NewProviderClient(cc).Disks(ctx, &rpc.DisksRequest{Candidates: true, ForGateway: gateway})
 	})
 	if err != nil {
-		s.log.Debug("cannot list the places for standby disks", "node", node.Name, "error", err)
+		s.log.Debug("cannot list the places for standby disks", "node", node.Name, "err", err)
 	}
 	return reply.GetCandidates()
 }

@@ -93,7 +93,7 @@ func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks Reb
 		}
 	}
 
-	s.opt.Logger.Error("rebuilding the snapshot index", "reason", damage)
+	s.opt.Logger.Error("rebuilding the snapshot index", "err", damage)
 	out, err := s.opt.RebuildIndex(ctx, opt, func(done, of int64) {
 		if hooks.Progress != nil {
 			hooks.Progress(done, of)

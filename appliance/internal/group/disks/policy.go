@@ -84,6 +84,6 @@ func (m *Manager) RememberDisk() {
 		return
 	}
 	if err := m.opt.Policy.Change(func(p *Policy) { p.HadDisk = true }); err != nil {
-		m.opt.Proc.Log.Debug("cannot record that the group has a standby disk", "group", m.opt.Name, "error", err) // retried after the next poll
+		m.opt.Proc.Log.Debug("cannot record that the group has a standby disk", "group", m.opt.Name, "err", err) // retried after the next poll
 	}
 }

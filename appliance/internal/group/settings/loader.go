@@ -83,7 +83,7 @@ func (l *Loader) loadIfDue(ctx context.Context) bool {
 	}
 	err := l.load(ctx)
 	if err != nil && l.lastErr.Swap(&err) == nil {
-		l.g.Proc.Log.Warn("the settings of a group have not been loaded yet; retrying", "group", l.g.Name, "error", err)
+		l.g.Proc.Log.Warn("the settings of a group have not been loaded yet; retrying", "group", l.g.Name, "err", err)
 	}
 	return err == nil
 }

@@ -73,7 +73,7 @@ func (c *ProviderCopy) Sync(ctx context.Context) {
 	}
 
 	if err != nil {
-		c.g.Proc.Log.Debug("the settings of a group were not copied; retrying", "group", c.g.Name, "error", err)
+		c.g.Proc.Log.Debug("the settings of a group were not copied; retrying", "group", c.g.Name, "err", err)
 	}
 }
 

@@ -227,7 +227,7 @@ func (r *Sender) Sync(ctx context.Context) {
 			}
 
 			if !sent[i].failed && anyAccessRules(volumes) {
-				r.g.Proc.Log.Warn("a node has not accepted the access rules yet", "node", n.GetName(), "error", err)
+				r.g.Proc.Log.Warn("a node has not accepted the access rules yet", "node", n.GetName(), "err", err)
 			}
 
 			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}

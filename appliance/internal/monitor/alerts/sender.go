@@ -224,7 +224,7 @@ func (s *Sender) run(ctx context.Context, l *line) {
 			return // the message stays queued
 		}
 		if err != nil {
-			s.log.Error("an alert was not sent", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "error", err)
+			s.log.Error("an alert was not sent", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "err", err)
 		}
 
 		l.done()

@@ -50,7 +50,7 @@ func (c Components) loadRecord(p failback.Permit) (imageRecord, error) {
 	if !errors.Is(err, recordfile.ErrDamaged) {
 		return r, err
 	}
-	c.Proc.Log.Warn("the record of a failback's images is damaged, so the failback cannot be undone", "machine", p.Machine, "error", err)
+	c.Proc.Log.Warn("the record of a failback's images is damaged, so the failback cannot be undone", "machine", p.Machine, "err", err)
 	return imageRecord{Stamp: "unknown", Saved: []string{}}, nil
 }
 

@@ -137,7 +137,7 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 		case !readable:
 			var err error
 			if readable, err = n.useFilledDisks(ctx, g.GetMachine().GetLive()); err != nil { // a running VM does not need it
-				n.Proc.Log.Warn("cannot give a domain the disks that its clone has filled", "machine", o.Name, "error", err)
+				n.Proc.Log.Warn("cannot give a domain the disks that its clone has filled", "machine", o.Name, "err", err)
 			}
 		}
 

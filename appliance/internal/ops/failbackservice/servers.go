@@ -50,7 +50,7 @@ func (n nodeTasks) assistServers(ctx context.Context) {
 		for _, g := range st.GetGroups() {
 			if isOffOnClone(g, n.Proc.CertName) {
 				if _, err := n.useFilledDisks(ctx, g.GetMachine().GetLive()); err != nil {
-					n.Proc.Log.Debug("cannot give a domain the disks that its clone has filled", "machine", g.GetName(), "error", err)
+					n.Proc.Log.Debug("cannot give a domain the disks that its clone has filled", "machine", g.GetName(), "err", err)
 				}
 			}
 

@@ -468,7 +468,7 @@ func (f *failover) createClone(ctx context.Context) error {
 
 	if rec.Chosen { // the group's future points will continue from the content of this one
 		if err := f.cluster.ContinueDefinition(ctx, f.group, point); err != nil {
-			f.proc.Log.Warn("cannot carry the machine definition of the chosen point forward", "group", f.plan.Name, "error", err,
+			f.proc.Log.Warn("cannot carry the machine definition of the chosen point forward", "group", f.plan.Name, "err", err,
 				"to_set_it_again", "weir group machine GROUP --from FILE")
 		}
 	}

@@ -296,7 +296,7 @@ func (f *failover) fence(ctx context.Context) error {
 func (f *failover) recordLoss(term uint64, loss api.Loss) {
 	f.fencedAt = f.plan.Point
 	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), lossFile, recordedLoss{term, loss}); err != nil {
-		f.proc.Log.Warn("cannot record what the failover has lost", "group", f.plan.Name, "error", err) // the machines matter more
+		f.proc.Log.Warn("cannot record what the failover has lost", "group", f.plan.Name, "err", err) // the machines matter more
 	}
 }
 

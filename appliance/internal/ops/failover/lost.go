@@ -38,7 +38,7 @@ func (s *Coordinator) lostRanges(ctx context.Context, site standbySite, g *rpc.G
 
 	atPoint, err := s.lostAtPoint(ctx, g, p.Point, unfilled)
 	if err != nil {
-		s.proc.Log.Warn("cannot list the lost ranges of a recovery point", "group", p.Name, "error", err)
+		s.proc.Log.Warn("cannot list the lost ranges of a recovery point", "group", p.Name, "err", err)
 	}
 
 	lost = append(lost, atPoint...)

@@ -41,7 +41,7 @@ func (f *failover) saveReservation(rec reservation) {
 		err = writeRecord(f.proc.Files, dir, reservedFile, rec)
 	}
 	if err != nil {
-		f.proc.Log.Warn("cannot record that the disks are reserved for a gateway, so it may not check them against their hashes", "group", f.plan.Name, "error", err)
+		f.proc.Log.Warn("cannot record that the disks are reserved for a gateway, so it may not check them against their hashes", "group", f.plan.Name, "err", err)
 	}
 }
 

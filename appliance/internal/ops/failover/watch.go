@@ -84,7 +84,7 @@ func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervi
 		if errors.Is(err, rpc.ErrTooOld) || errors.Is(err, api.ErrUnavailable) {
 			return
 		} else if err != nil {
-			s.proc.Log.Warn("cannot record where a machine runs", "group", describe.GroupName(g), "error", err)
+			s.proc.Log.Warn("cannot record where a machine runs", "group", describe.GroupName(g), "err", err)
 		}
 	}
 }

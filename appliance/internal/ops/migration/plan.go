@@ -238,7 +238,7 @@ func (p *planMove) undo(ctx context.Context, started []string) {
 		errs = append(errs, p.call(ctx, &rpc.MovePlanRequest{Action: rpc.MoveCancel}))
 	}
 	if err := errors.Join(errs...); err != nil {
-		p.migrations.groups.Proc.Log.Warn("a failed move of a plan is not completely undone", "plan", p.in.Plan, "error", err)
+		p.migrations.groups.Proc.Log.Warn("a failed move of a plan is not completely undone", "plan", p.in.Plan, "err", err)
 	}
 }
 
@@ -340,7 +340,7 @@ func (p *planMove) closeServed() {
 			continue
 		}
 		if err := x.g.MarkOutdated(); err != nil { // the volumes are closed, and Group.WatchHolder repeats the recording
-			x.g.Proc.Log.Warn("cannot record that the volumes are outdated", "group", x.g.Name, "error", err)
+			x.g.Proc.Log.Warn("cannot record that the volumes are outdated", "group", x.g.Name, "err", err)
 		}
 	}
 }

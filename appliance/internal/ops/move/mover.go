@@ -133,7 +133,7 @@ func (s *Mover) FinishAll(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, finishTime)
 			defer cancel()
 			if err := m.run(ctx, gate.FinishMove, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
-				to.Proc.Log.Warn("a move is not finished yet", "volume", c.Name, "group", to.Name, "error", err)
+				to.Proc.Log.Warn("a move is not finished yet", "volume", c.Name, "group", to.Name, "err", err)
 				_ = backoff.Sleep(ctx, 5*time.Second)
 			}
 		})

@@ -135,7 +135,7 @@ func (s *Service) runSchedules(ctx context.Context) {
 			continue
 		}
 		if err := s.startScheduled(ctx, p.name()); err != nil && !errors.Is(err, errNotDue) {
-			s.proc.Log.Debug("a scheduled drill cannot start yet", "plan", p.name(), "error", err) // the alert drill_overdue reports it
+			s.proc.Log.Debug("a scheduled drill cannot start yet", "plan", p.name(), "err", err) // the alert drill_overdue reports it
 		}
 		return
 	}
@@ -248,7 +248,7 @@ func (s *Service) endDrills(ctx context.Context, r *runRecord) {
 
 	for _, d := range drills {
 		if _, err := s.follow(ctx, d.Plan, d.ID, isDone, func(api.Progress) {}); err != nil {
-			s.proc.Log.Warn("a recovery starts although a drill is not cleaned up", "drill", d.ID, "error", err)
+			s.proc.Log.Warn("a recovery starts although a drill is not cleaned up", "drill", d.ID, "err", err)
 		}
 	}
 }

@@ -111,7 +111,7 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 			return nil
 		})
 		if err != nil {
-			s.proc.Log.Warn("cannot record the domain of a machine yet", "group", m.Group, "error", err)
+			s.proc.Log.Warn("cannot record the domain of a machine yet", "group", m.Group, "err", err)
 			return
 		}
 	}

@@ -34,7 +34,7 @@ func (s *Service) maintain(ctx context.Context) {
 
 			clear(watches[p.name()].nics)
 			if _, err := s.renewReadiness(ctx, p.name()); err != nil && ctx.Err() == nil {
-				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
+				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "err", err)
 			}
 		}
 

@@ -214,7 +214,7 @@ func (s *Service) watchMoves(ctx context.Context) {
 			continue
 		}
 		if _, err := s.advanceMove(ctx, p.name(), "", planmove.Report{}); err != nil && !errors.Is(err, context.Canceled) {
-			s.proc.Log.Warn("cannot continue a planned move; retrying", "plan", p.name(), "error", err)
+			s.proc.Log.Warn("cannot continue a planned move; retrying", "plan", p.name(), "err", err)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (s *Service) tidyAfter(ctx context.Context, finished *runRecord) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
 	if err := s.removeUnneeded(ctx, finished); err != nil {
-		s.proc.Log.Warn("pins or screenshots of earlier runs are left over", "error", err)
+		s.proc.Log.Warn("pins or screenshots of earlier runs are left over", "err", err)
 	}
 }
 

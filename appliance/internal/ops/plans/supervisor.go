@@ -119,7 +119,7 @@ func (s *Service) supervise(ctx context.Context) {
 				wanted[r.ID], planOf[r.ID] = p.stopping(r), p.name()
 				if r.Kind == api.RunDrill && r.State != api.RunCleaning && !p.stopping(r) {
 					if err := s.limitSpace(ctx, r); err != nil && ctx.Err() == nil {
-						s.proc.Log.Warn("cannot limit the space of a drill", "drill", r.ID, "error", err)
+						s.proc.Log.Warn("cannot limit the space of a drill", "drill", r.ID, "err", err)
 					}
 				}
 			}

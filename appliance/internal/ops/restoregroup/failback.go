@@ -359,7 +359,7 @@ func (f *failback) run(ctx context.Context) {
 			return
 		case err != nil && isPermanent(err) && !wouldLose(err):
 		case err != nil:
-			g.Proc.Log.Warn("a failback round has failed; retrying", "error", err)
+			g.Proc.Log.Warn("a failback round has failed; retrying", "err", err)
 			f.change(func(st *api.Failback) { st.Error = api.CauseAndAdvice(err) })
 			err = nil
 		}
@@ -494,10 +494,10 @@ func (f *failback) fail(ctx context.Context, err error) {
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
 	g.Event("error", "failback.failed", fmt.Sprintf("the failback of group %s has failed: %v; its volumes here are unchanged", g.Name, err))
 	if err := f.follower.Undo(ctx); err != nil {
-		g.Proc.Log.Warn("the data that a failback has copied could not be removed", "error", err)
+		g.Proc.Log.Warn("the data that a failback has copied could not be removed", "err", err)
 	}
 	if err := f.g.Record.Change(func(file *group.Record) { file.Failback = nil }); err != nil {
-		g.Proc.Log.Warn("a failback that has failed is tried again at the next start", "error", err)
+		g.Proc.Log.Warn("a failback that has failed is tried again at the next start", "err", err)
 	}
 }
 

@@ -258,7 +258,7 @@ func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UU
 		reportLoss(g.Home, filled)
 		hasHook, err := daemon.Exists(g.Hooks.Path(group.HookReturned))
 		if err != nil {
-			g.Proc.Log.Warn("the hook of a failback could not be checked", "error", err)
+			g.Proc.Log.Warn("the hook of a failback could not be checked", "err", err)
 		}
 
 		return f.reopenLocked(from, filledText(filled), func(r *group.Record) {

@@ -518,7 +518,7 @@ func (r *restorer) putAside() error {
 		b.Reason = r.Reason
 	}
 	if b.Group, err = intercept.GroupIn(r.home.Dir()); err != nil {
-		r.proc.Log.Warn("the group that was moved aside cannot be read", "reason", err)
+		r.proc.Log.Warn("the group that was moved aside cannot be read", "err", err)
 	}
 
 	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), b) })

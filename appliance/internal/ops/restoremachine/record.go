@@ -129,6 +129,6 @@ func (s *Service) store(r record) error {
 func (s *Service) remove(uuid string) {
 	defer s.noteEnded(uuid)
 	if err := s.file(uuid).Remove(s.proc.Files); err != nil {
-		s.proc.Log.Warn("cannot remove the record of a restore", "file", s.file(uuid), "reason", err)
+		s.proc.Log.Warn("cannot remove the record of a restore", "file", s.file(uuid), "err", err)
 	}
 }

@@ -63,7 +63,7 @@ func (s *Service) work(ctx context.Context, uuid string) {
 			return
 		}
 
-		s.proc.Log.Warn("a restore is not complete; retrying", "machine", r.Machine, "reason", err)
+		s.proc.Log.Warn("a restore is not complete; retrying", "machine", r.Machine, "err", err)
 	}
 }
 

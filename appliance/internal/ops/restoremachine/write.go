@@ -23,7 +23,7 @@ const pauseTime = 24 * time.Hour
 func (s *Service) pause(ctx context.Context, r record, d time.Duration) {
 	if _, ok := s.vms.Source(r.Machine); ok && r.inPlace() {
 		if _, err := s.protections.PauseProtection(ctx, r.Machine, api.ProtectionPause{Seconds: d.Seconds()}); err != nil {
-			s.proc.Log.Info("the rounds were not paused or resumed for a restore", "machine", r.Machine, "reason", err)
+			s.proc.Log.Info("the rounds were not paused or resumed for a restore", "machine", r.Machine, "err", err)
 		}
 	}
 }

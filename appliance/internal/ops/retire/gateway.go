@@ -18,7 +18,7 @@ func (s *Service) dropCopies(ctx context.Context) {
 			continue
 		}
 		if err := s.dropCopy(ctx, entry); err != nil {
-			s.Proc.Log.Debug("cannot delete the copy of a retired machine; retrying", "machine", entry.Name, "reason", err)
+			s.Proc.Log.Debug("cannot delete the copy of a retired machine; retrying", "machine", entry.Name, "err", err)
 		}
 	}
 }

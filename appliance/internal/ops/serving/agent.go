@@ -75,7 +75,7 @@ func (a *Agent) poll(ctx context.Context) {
 
 	daemon.InParallel(len(orders), func(i int) {
 		if err := a.answer(ctx, orders[i]); err != nil && ctx.Err() == nil {
-			a.Proc.Log.Warn("cannot answer a node's order to serve a group; retrying", "error", err)
+			a.Proc.Log.Warn("cannot answer a node's order to serve a group; retrying", "err", err)
 		}
 	})
 
