@@ -90,7 +90,10 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	}
 
 	head, tail := make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
-	if err := errors.Join(readFull(f, head, 0), readFull(f, tail, max(0, size-diskimage.Sector))); err != nil {
+	if err := readFull(f, head, 0); err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	if err := readFull(f, tail, max(0, size-diskimage.Sector)); err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 

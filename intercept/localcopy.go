@@ -1,7 +1,6 @@
 package intercept
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -53,7 +52,10 @@ func (g *Group) SetLocalCopy(mode LocalCopy) error {
 	defer d.working.Unlock()
 
 	// The state is written twice, so that the loss of one slot cannot bring back the previous mode.
-	if err := cmp.Or(g.ledger.update(func(s *checkpoint.State) { s.LocalCopy = mode }), g.ledger.refresh()); err != nil {
+	if err := g.ledger.update(func(s *checkpoint.State) { s.LocalCopy = mode }); err != nil {
+		return deviceError(err)
+	}
+	if err := g.ledger.refresh(); err != nil {
 		return deviceError(err)
 	}
 

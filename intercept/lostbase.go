@@ -37,7 +37,10 @@ func (b *base) replaceLostContent(dir *groupDir, s *checkpoint.State, missing er
 	if b.file, err = dir.fs.Create(raw); err != nil {
 		return err
 	}
-	if err := errors.Join(b.grow(b.size.Load()), dir.fs.SyncDir(dir.path)); err != nil {
+	if err := b.grow(b.size.Load()); err != nil {
+		return err
+	}
+	if err := dir.fs.SyncDir(dir.path); err != nil {
 		return err
 	}
 

@@ -66,7 +66,8 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveSt
 
 	err = m.run(ctx)
 	if err != nil && !m.inDoubt && to.Err() == nil {
-		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
+		dropErr := to.catalog.hidden(m.entry).Drop()
+		err = errors.Join(err, dropErr)
 	}
 	return MoveStats{Copied: m.copier.copied, Held: m.held}, err
 }
@@ -266,7 +267,13 @@ func (m *move) switchGroups() error {
 	if _, err := m.to.Volume(v.name); err == nil {
 		return fmt.Errorf("volume %q: %w", v.name, ErrExists)
 	}
-	if err := errors.Join(from.Err(), m.to.Err(), m.to.log.Sync(m.to.log.Watermark())); err != nil {
+	if err := from.Err(); err != nil {
+		return deviceError(err)
+	}
+	if err := m.to.Err(); err != nil {
+		return deviceError(err)
+	}
+	if err := m.to.log.Sync(m.to.log.Watermark()); err != nil {
 		return deviceError(err)
 	}
 	defer func() { m.inDoubt = from.Err() != nil }()
@@ -434,9 +441,12 @@ func RecoverMoves(groups []*Group) (stayed []string, err error) {
 		switch {
 		case h.Left:
 		case slices.ContainsFunc(all, func(o HiddenVolume) bool { return o.Left && o.move == h.move }):
-			err = errors.Join(err, h.Unhide())
+			unhideErr := h.Unhide()
+			err = errors.Join(err, unhideErr)
 		default:
-			stayed, err = append(stayed, h.Name), errors.Join(err, h.Drop())
+			dropErr := h.Drop()
+			err = errors.Join(err, dropErr)
+			stayed = append(stayed, h.Name)
 		}
 	}
 

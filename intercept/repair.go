@@ -136,7 +136,9 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 	good := make([]byte, alignUp(to)-from)
 	if ok, err := g.fetcher.fetch(point, b, good[:to-from], from); errors.Is(err, errkind.Damaged) && len(offsets) > 1 {
 		half := len(offsets) / 2 // the provider may have lost only some of the blocks
-		return cmp.Or(v.restoreBlocks(offsets[:half], end, save), v.restoreBlocks(offsets[half:], end, save))
+		firstErr := v.restoreBlocks(offsets[:half], end, save)
+		secondErr := v.restoreBlocks(offsets[half:], end, save)
+		return cmp.Or(firstErr, secondErr)
 	} else if !ok {
 		return err
 	}

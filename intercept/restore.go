@@ -292,7 +292,10 @@ func (r *Restoring) Sync(volume int) error {
 		return nil
 	}
 
-	err := errors.Join(v.base.file.Datasync(), v.base.leaves.Sync())
+	err := v.base.file.Datasync()
+	if err == nil {
+		err = v.base.leaves.Sync()
+	}
 	if err == nil {
 		v.synced = true
 		return nil
@@ -366,8 +369,11 @@ func (r *Restoring) createGroup() error {
 		store.Close()
 	}
 
-	err = errors.Join(err, log.Abandon())
-	return errors.Join(err, r.dir.fs.SyncDir(filepath.Dir(r.dir.path)))
+	if err := errors.Join(err, log.Abandon()); err != nil {
+		return err
+	}
+
+	return r.dir.fs.SyncDir(filepath.Dir(r.dir.path))
 }
 
 // Abort closes the files and unlocks the directory without removing anything. After Finish it does

@@ -3,7 +3,6 @@ package intercept
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -188,7 +187,10 @@ func (s *savedBlocks) openData() error {
 		return err
 	}
 	s.data = f
-	return errors.Join(f.Truncate(s.header.size), s.fs.SyncDir(filepath.Dir(s.stem)))
+	if err := f.Truncate(s.header.size); err != nil {
+		return err
+	}
+	return s.fs.SyncDir(filepath.Dir(s.stem))
 }
 
 // createSavedBlocks durably records the size of origin, with empty lists.
@@ -252,7 +254,10 @@ func (s *savedBlocks) save(blocks *roaring64.Bitmap) error {
 	if len(entries) == 0 { // all blocks are beyond the origin's former end
 		return nil
 	}
-	if err := errors.Join(s.data.Datasync(), s.writeListsLocked(entries, savedRangesStart+s.header.ranges*savedRangeBytes)); err != nil {
+	if err := s.data.Datasync(); err != nil {
+		return err
+	}
+	if err := s.writeListsLocked(entries, savedRangesStart+s.header.ranges*savedRangeBytes); err != nil {
 		return err
 	}
 
@@ -350,7 +355,10 @@ func (s *savedBlocks) repair(p []byte, off int64) error {
 	if off >= s.header.size {
 		return fmt.Errorf("the file had only %d bytes: %w", s.header.size, ErrBusy)
 	}
-	if err := cmp.Or(s.damage, s.save(roaring64.BitmapOf(uint64(off/leaf.BlockSize)))); err != nil {
+	if s.damage != nil {
+		return s.damage
+	}
+	if err := s.save(roaring64.BitmapOf(uint64(off / leaf.BlockSize))); err != nil {
 		return err
 	}
 
@@ -374,7 +382,10 @@ func (s *savedBlocks) copyBack(ctx context.Context) error {
 
 	buf := make([]byte, savedRunBlocks*leaf.BlockSize)
 	for r := range runsOf(&s.blocks, s.header.size) {
-		if err := cmp.Or(ctx.Err(), copyBlocks(s.origin, s.data, buf[:r.Len], r.Off)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := copyBlocks(s.origin, s.data, buf[:r.Len], r.Off); err != nil {
 			return err
 		}
 	}

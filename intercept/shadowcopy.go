@@ -1,7 +1,6 @@
 package intercept
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -166,7 +165,10 @@ func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64, discarded bool) 
 // beginStep loads the description of a step's blocks, and checks the free space.
 func (d *baseWriter) beginStep(sv *shadowCopy, step int64) (err error) {
 	first := step * stepBlocks
-	if err := errors.Join(sv.to.leaves.Load(sv.have[:], first), sv.from.leaves.Load(sv.want[:], first)); err != nil {
+	if err := sv.to.leaves.Load(sv.have[:], first); err != nil {
+		return err
+	}
+	if err := sv.from.leaves.Load(sv.want[:], first); err != nil {
 		return err
 	}
 	if err := sv.use.classify(sv.purposes[:], first); err != nil {

@@ -277,7 +277,10 @@ func (d *destager) tendShadows() bool {
 
 	committed := d.shadows.holdCommitted()
 	_, err := d.writer.releaseIfShort(committed)
-	err = errors.Join(err, d.shadows.foldAbandoned(committed))
+	if !errors.As(err, new(*syncError)) { // folding also frees space, but must not hide a failed sync
+		foldErr := d.shadows.foldAbandoned(committed)
+		err = errors.Join(err, foldErr)
+	}
 	d.stacks.saved()
 	d.shadows.prune()
 

@@ -2,7 +2,6 @@ package intercept
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -99,13 +98,19 @@ func (r *Restoring) fillStaying(ctx context.Context, b *base, v *Volume) (uint64
 
 	for _, x := range v.blocksInLog() {
 		for off := x.Off; off < x.End(); off += refillBytes {
-			if err := errors.Join(ctx.Err(), b.copyFrom(v, off, min(refillBytes, x.End()-off))); err != nil {
+			if err := ctx.Err(); err != nil {
+				return 0, err
+			}
+			if err := b.copyFrom(v, off, min(refillBytes, x.End()-off)); err != nil {
 				return 0, err
 			}
 		}
 	}
 
-	if err := errors.Join(b.file.Datasync(), b.leaves.Sync()); err != nil {
+	if err := b.file.Datasync(); err != nil {
+		return 0, err
+	}
+	if err := b.leaves.Sync(); err != nil {
 		return 0, err
 	}
 
@@ -146,7 +151,10 @@ func (b *base) copyFrom(v *Volume, off, n int64) error {
 	switch {
 	case isDamage(err) && n > leaf.BlockSize:
 		half := int64(len(leaves)/2) * leaf.BlockSize
-		return errors.Join(b.copyFrom(v, off, half), b.copyFrom(v, off+half, n-half))
+		if err := b.copyFrom(v, off, half); err != nil {
+			return err
+		}
+		return b.copyFrom(v, off+half, n-half)
 	case isDamage(err):
 		copy(p, lostBlock)
 		leaves[0] = leaf.Bad

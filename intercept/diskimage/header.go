@@ -48,13 +48,13 @@ func DeclaredSize(format string, head, tail []byte) (uint64, error) {
 		return le.Uint64(head[368:]), kindOf(le.Uint32(head[76:]), vdiFixed, vdiDynamic, vdiDifferencing)
 	case "vmdk":
 		if bytes.HasPrefix(head, []byte("KDMV")) {
-			return le.Uint64(head[12:]) * Sector, knownFlags(le.Uint32(head[8:]), vmdkFlagsKnown)
+			return le.Uint64(head[12:]) * Sector, checkFlags(le.Uint32(head[8:]), vmdkFlagsKnown)
 		}
 	case "vpc":
 		for _, f := range [][]byte{tail, tail[1:], head} { // the footer, or its copy at the start of most files
 			if bytes.HasPrefix(f, []byte("conectix")) {
 				return be.Uint64(f[48:]), errors.Join(kindOf(be.Uint32(f[60:]), vhdFixed, vhdDynamic, vhdDifferencing),
-					knownFlags(be.Uint32(f[8:]), vhdFeaturesKnown))
+					checkFlags(be.Uint32(f[8:]), vhdFeaturesKnown))
 			}
 		}
 		return 0, errors.New("the VHD has no footer: it is truncated")
@@ -73,7 +73,7 @@ func kindOf(kind, fixed, dynamic, differencing uint32) error {
 	return fmt.Errorf("its kind %d is %w", kind, ErrUnknown)
 }
 
-func knownFlags(flags, known uint32) error {
+func checkFlags(flags, known uint32) error {
 	if flags&^known != 0 {
 		return fmt.Errorf("its flags %#x are %w", flags&^known, ErrUnknown)
 	}

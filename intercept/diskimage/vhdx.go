@@ -133,7 +133,8 @@ func (v *VHDX) metadata(region io.ReaderAt) error {
 			if le.Uint32(item[4:])&vhdxHasParent != 0 {
 				return ErrCheckpoint
 			}
-			v.Block, unknown = int64(le.Uint32(item)), errors.Join(unknown, knownFlags(le.Uint32(item[4:]), vhdxFlagsKnown))
+			v.Block = int64(le.Uint32(item))
+			unknown = errors.Join(unknown, checkFlags(le.Uint32(item[4:]), vhdxFlagsKnown))
 		case itemSize:
 			v.Size = int64(le.Uint64(item))
 		case itemLogical:

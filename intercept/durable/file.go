@@ -49,7 +49,10 @@ func Create(path string, mode os.FileMode, b []byte) error {
 	}
 
 	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = SyncOSDir(filepath.Dir(path))
 	}
 	if err != nil {
@@ -63,11 +66,16 @@ func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	err := SyncOSDir(filepath.Dir(to))
-	if filepath.Dir(from) != filepath.Dir(to) {
-		err = errors.Join(err, SyncOSDir(filepath.Dir(from)))
+
+	// The new name must be durable before the removal of the old name is, or a crash loses both.
+	if err := SyncOSDir(filepath.Dir(to)); err != nil {
+		return err
 	}
-	return err
+	if filepath.Dir(from) == filepath.Dir(to) {
+		return nil
+	}
+
+	return SyncOSDir(filepath.Dir(from))
 }
 
 // SyncOSDir makes the directory entries of dir durable.

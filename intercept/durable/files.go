@@ -70,7 +70,10 @@ func (d Files) create(path string, b []byte) error {
 	}
 
 	_, err = f.WriteAt(b, 0)
-	if err = errors.Join(err, f.Datasync(), f.Close()); err == nil {
+	if err == nil {
+		err = f.Datasync()
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = d.FS().SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
@@ -84,11 +87,16 @@ func (d Files) Rename(from, to string) error {
 	if err := d.spare.Retry(func() error { return d.FS().Rename(from, to) }); err != nil {
 		return err
 	}
-	err := d.FS().SyncDir(filepath.Dir(to))
-	if filepath.Dir(from) != filepath.Dir(to) {
-		err = errors.Join(err, d.FS().SyncDir(filepath.Dir(from)))
+
+	// The new name must be durable before the removal of the old name is, or a crash loses both.
+	if err := d.FS().SyncDir(filepath.Dir(to)); err != nil {
+		return err
 	}
-	return err
+	if filepath.Dir(from) == filepath.Dir(to) {
+		return nil
+	}
+
+	return d.FS().SyncDir(filepath.Dir(from))
 }
 
 // Remove durably removes a file. A missing file is not an error.

@@ -218,5 +218,9 @@ func (l *Log) Append(b *Batch) error {
 	if err := l.Reserve(b); err != nil {
 		return err
 	}
-	return cmp.Or(l.Write(b), l.Complete(b))
+
+	// Complete must follow even a failed Write.
+	writeErr := l.Write(b)
+	completeErr := l.Complete(b)
+	return cmp.Or(writeErr, completeErr)
 }
