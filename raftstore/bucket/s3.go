@@ -229,7 +229,8 @@ func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error 
 		}
 		return nil
 	})
-	return cmp.Or(ended, s.named("list", prefix, err), ctx.Err())
+	listErr := s.named("list", prefix, err)
+	return cmp.Or(ended, listErr, ctx.Err())
 }
 
 // errForeign404 is a 404 that nothing identifies as the S3 server's. A reverse proxy sends one

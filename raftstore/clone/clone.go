@@ -141,7 +141,10 @@ func (f files) createContent(v *Volume) (vfs.File, error) {
 	}
 
 	if err == nil {
-		if err := errors.Join(data.Close(), f.fs.SyncDir(filepath.Dir(name))); err != nil { // callers sync only the clones' directory
+		if err := data.Close(); err != nil {
+			return nil, fmt.Errorf("content of a clone: %w", err)
+		}
+		if err := f.fs.SyncDir(filepath.Dir(name)); err != nil { // callers sync only the clones' directory
 			return nil, fmt.Errorf("content of a clone: %w", err)
 		}
 	}

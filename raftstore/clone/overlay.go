@@ -238,7 +238,10 @@ func (o *overlay) rewrite() error {
 	o.gate.Lock()
 	defer o.gate.Unlock()
 
-	if err := errors.Join(o.data.Datasync(), o.check.sums.sync()); err != nil {
+	if err := o.data.Datasync(); err != nil {
+		return o.fail(err)
+	}
+	if err := o.check.sums.sync(); err != nil {
 		return o.fail(err)
 	}
 

@@ -128,8 +128,14 @@ func (f files) remove() error {
 		}
 	}
 
-	if err = errors.Join(err, f.fs.SyncDir(f.dir)); err != nil {
+	if err != nil {
 		return err
 	}
-	return errors.Join(removeFile(f.fs, f.deleted()), f.fs.SyncDir(f.dir))
+	if err := f.fs.SyncDir(f.dir); err != nil {
+		return err
+	}
+	if err := removeFile(f.fs, f.deleted()); err != nil {
+		return err
+	}
+	return f.fs.SyncDir(f.dir)
 }

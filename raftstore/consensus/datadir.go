@@ -54,7 +54,11 @@ func OpenDataDir(dir string, self port.Identity, aside bool, log *slog.Logger) (
 	}
 
 	if err = identify(); errors.Is(err, ErrNoIdentity) && aside {
-		if err = errors.Join(d.putRaftAside(), removeIfThere(d.Path(IdentityFile))); err == nil {
+		err = d.putRaftAside()
+		if err == nil {
+			err = removeIfThere(d.Path(IdentityFile))
+		}
+		if err == nil {
 			err = identify()
 		}
 	}

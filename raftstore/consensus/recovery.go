@@ -66,7 +66,10 @@ func (d *DataDir) BootstrapFrom(s *meta.State, address string) error {
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
-	return errors.Join(snapshot{s}.Persist(sink), durable.SyncOSDir(d.dir))
+	if err := (snapshot{s}).Persist(sink); err != nil {
+		return err
+	}
+	return durable.SyncOSDir(d.dir)
 }
 
 // recordIdentity creates a Raft log that records the directory's identity.

@@ -64,7 +64,10 @@ func markOriginal(path string) error {
 	if err == nil {
 		_, err = f.WriteString(born + "\n")
 	}
-	return errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // voteHold stops a node from voting while its data directory may be an old copy. Such a node may

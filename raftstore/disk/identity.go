@@ -40,7 +40,10 @@ func Unwritten(path string, p ident.Point, v chain.VolumeState) bool {
 
 	var file, record unix.Stat_t
 	var uptime unix.Timespec
-	if errors.Join(unix.Stat(path, &file), unix.Stat(name, &record), unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)) != nil {
+	fileErr := unix.Stat(path, &file)
+	recordErr := unix.Stat(name, &record)
+	clockErr := unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)
+	if errors.Join(fileErr, recordErr, clockErr) != nil {
 		return false
 	}
 	if seen, whole := side.seen(); !whole || seen != stampOf(&file) {

@@ -50,7 +50,10 @@ func (l *lostBlocks) stateOf(c Content) (leaf.State, error) {
 // lost. It keeps the blocks that the disk already has, because these may be the last good copies.
 func (k *copier) gatherAroundLoss(to Content, first uint64, b []byte) error {
 	want := make([]BlockInfo, blockCount(int64(len(b))))
-	if err := errors.Join(to.Blocks(first, want), k.backing.ReadAt(b, int64(first)*leaf.BlockSize)); err != nil {
+	if err := to.Blocks(first, want); err != nil {
+		return err
+	}
+	if err := k.backing.ReadAt(b, int64(first)*leaf.BlockSize); err != nil {
 		return err
 	}
 

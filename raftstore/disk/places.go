@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -83,7 +82,10 @@ func (p Allowlist) Allow(s Spec) error {
 	case len(p.listed) == 0 && s.Kind == NBD:
 		return nil
 	case len(p.listed) == 0:
-		return cmp.Or(refuseStateFile(s.Place), refuseNonImage(s))
+		if err := refuseStateFile(s.Place); err != nil {
+			return err
+		}
+		return refuseNonImage(s)
 	case s.Kind != NBD:
 		return p.AllowPath(s.Place)
 	}

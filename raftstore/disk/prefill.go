@@ -82,7 +82,8 @@ func (d *Disk) completePrefill(ctx context.Context, v Volume, to Content) error 
 
 	d.needsFullCheck = false
 	if err := d.markClean(markOf(to)); err != nil {
-		return errors.Join(err, d.giveUpPrefill(err)) // the sidecar may already name the point
+		undoErr := d.giveUpPrefill(err) // the sidecar may already name the point
+		return errors.Join(err, undoErr)
 	}
 
 	d.prefill = prefill{}
@@ -119,7 +120,10 @@ func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64
 	if err := d.storePrefill(stamp{}); err != nil {
 		return err
 	}
-	if err := errors.Join(d.writePrefill(to, p), d.backing.b.(prefillable).syncStamp()); err != nil {
+	if err := d.writePrefill(to, p); err != nil {
+		return err
+	}
+	if err := d.backing.b.(prefillable).syncStamp(); err != nil {
 		return err
 	}
 	return d.storePrefill(d.watch.seen)
@@ -146,7 +150,8 @@ func (d *Disk) writePrefill(to Content, p *plan) error {
 		err = ErrLost
 	}
 
-	err = errors.Join(err, d.backing.Sync()) // even after an error, so that no write of our own changes the new stamp
+	syncErr := d.backing.Sync() // even after an error, so that no write of our own changes the new stamp
+	err = errors.Join(err, syncErr)
 	d.watch.checkExclusive()
 	d.watch.fresh()
 	return err
@@ -172,7 +177,9 @@ func (d *Disk) undoPrefill(foreign bool) error {
 	d.prefill = prefill{failed: d.prefill.failed}
 	b, ok := d.backing.b.(prefillable)
 	if ok && !foreign && !d.watch.touched() && !d.backing.moved() && d.side.Disk == d.spec.ID {
-		err := errors.Join(b.truncate(), d.backing.Sync())
+		truncateErr := b.truncate()
+		syncErr := d.backing.Sync()
+		err := errors.Join(truncateErr, syncErr)
 		if d.watch.fresh(); err != nil {
 			return fmt.Errorf("emptying the disk after an incomplete first copy: %w", err)
 		}

@@ -57,7 +57,8 @@ func (r *records) busyPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.Stri
 // when its machine is next off.
 func (r *records) refuseBusy(cause error) error {
 	r.refusal = fmt.Errorf("%w; %s", cause, busyAdvice)
-	return errors.Join(r.refusal, durable.WriteFile(r.fs, r.busyPath(), r.busyPath()+".tmp", []byte(cause.Error()+"\n")))
+	recordErr := durable.WriteFile(r.fs, r.busyPath(), r.busyPath()+".tmp", []byte(cause.Error()+"\n"))
+	return errors.Join(r.refusal, recordErr)
 }
 
 const busyAdvice = "it is unchanged, and Weir will not take it later. Once no machine needs it, add it again; if it is still listed, detach it first"

@@ -75,7 +75,8 @@ func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) 
 
 	b.db = pebbleDB{db}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost(), fs.RemoveAll(dir))
+		err = fmt.Errorf("temporary index of bucket objects: %w", err)
+		return nil, errors.Join(err, b.checkNotLost(), fs.RemoveAll(dir))
 	}
 
 	b.batch = b.db.NewBatch()
@@ -86,7 +87,7 @@ func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) 
 // called.
 func (b *CatalogueIndex) Lost() bool { return b.room.Frozen() }
 
-func (b *CatalogueIndex) lost() error {
+func (b *CatalogueIndex) checkNotLost() error {
 	if b.Lost() {
 		return fmt.Errorf("temporary index of bucket objects: %w", storepack.ErrFull)
 	}
@@ -98,7 +99,7 @@ func (b *CatalogueIndex) lost() error {
 func (b *CatalogueIndex) space() error {
 	u, err := b.fs.GetDiskUsage(b.fs.PathDir(b.dir))
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
-		return b.lost()
+		return b.checkNotLost()
 	}
 	return fmt.Errorf("temporary index of bucket objects: %w: %d bytes are free, and %d must stay free", storepack.ErrFull, u.AvailBytes, b.reserve)
 }
@@ -155,7 +156,7 @@ func (b *CatalogueIndex) flush() error {
 	err := errors.Join(b.batch.Commit(pebble.NoSync), b.batch.Close())
 	b.batch = b.db.NewBatch()
 	if err != nil {
-		return errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost())
+		return errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.checkNotLost())
 	}
 	return b.space()
 }
@@ -165,7 +166,7 @@ func (b *CatalogueIndex) flush() error {
 // found are zero in the result. Find returns storepack.ErrFull if the CatalogueIndex is Lost.
 func (b *CatalogueIndex) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
-	return out, errors.Join(err, b.lost())
+	return out, errors.Join(err, b.checkNotLost())
 }
 
 func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool) (out Slot, err error) {

@@ -75,7 +75,7 @@ func (d *DB) Checkpoint() error {
 	if err == nil {
 		err = b.Commit(pebble.Sync)
 	}
-	if err = errors.Join(err, b.Close(), d.lost()); err != nil {
+	if err = errors.Join(err, b.Close(), d.checkNotLost()); err != nil {
 		return fmt.Errorf("snapshot index: sync: %w", err)
 	}
 

@@ -90,11 +90,24 @@ func Open(dir string, opt Options) (*DB, error) {
 
 	db, err := openPebble(dir, d.fs, opt)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open snapshot index: %w", err), d.lost())
+		return nil, errors.Join(fmt.Errorf("open snapshot index: %w", err), d.checkNotLost())
 	}
 
 	d.db = db
-	if err := errors.Join(d.Volumes.checkFormat(), d.Packs.load(), d.Digests.load(), d.Volumes.loadNames(), d.mark.open(k, opt.FS, dir), d.lost()); err != nil {
+	err = d.Volumes.checkFormat()
+	if err == nil {
+		err = d.Packs.load()
+	}
+	if err == nil {
+		err = d.Digests.load()
+	}
+	if err == nil {
+		err = d.Volumes.loadNames()
+	}
+	if err == nil {
+		err = d.mark.open(k, opt.FS, dir)
+	}
+	if err := errors.Join(err, d.checkNotLost()); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 
@@ -113,7 +126,7 @@ func (d *DB) Sync() error {
 	if err := d.db.LogData(nil, pebble.Sync); err != nil {
 		return fmt.Errorf("snapshot index: sync: %w", err)
 	}
-	return d.lost()
+	return d.checkNotLost()
 }
 
 // Close closes the database. All Readers must be closed first.

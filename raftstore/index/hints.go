@@ -72,7 +72,9 @@ func (h Hints) Add(pack uint32, leaves []leaf.Leaf) error {
 	b := h.d.db.NewBatch()
 	err := h.sweep(b, keys[0], hintSweep*len(keys)) // the keys are hashes, so this is a random place
 	for _, key := range keys {
-		err = errors.Join(err, b.Set(key, binary.LittleEndian.AppendUint32(nil, pack), nil))
+		if err == nil {
+			err = b.Set(key, binary.LittleEndian.AppendUint32(nil, pack), nil)
+		}
 	}
 
 	if err == nil {

@@ -78,15 +78,21 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 	n := &Insertion{d: d, point: *p, before: before, next: next}
 	n.point.Forgetting = true
 	b := d.db.NewBatch()
-	err := errors.Join(b.Set(pointKey(p.Group, p.Number), EncodePoint(&n.point), nil), d.Volumes.nameVolumes(b, p),
-		b.Commit(pebble.NoSync), b.Close())
+	err := b.Set(pointKey(p.Group, p.Number), EncodePoint(&n.point), nil)
+	if err == nil {
+		err = d.Volumes.nameVolumes(b, p)
+	}
+	if err == nil {
+		err = b.Commit(pebble.NoSync)
+	}
+	err = errors.Join(err, b.Close())
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
 
 	d.Volumes.namedVolumes(p)
 	d.Points.recorded(p.Group, p.Number, true)
-	return n, d.lost()
+	return n, d.checkNotLost()
 }
 
 // numberBetween returns the number that a volume gets at an inserted point. The next point's number
@@ -192,15 +198,19 @@ func (n *Insertion) Commit() error {
 	p.Forgetting = false
 	b := d.db.NewBatch()
 	serial, err := d.mark.add(b, p.Group)
-	err = errors.Join(err, b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil),
-		b.Set(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, p.Number), nil))
+	if err == nil {
+		err = b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil)
+	}
+	if err == nil {
+		err = b.Set(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, p.Number), nil)
+	}
 	if err == nil {
 		err = b.Commit(pebble.Sync)
 	}
 	if err := errors.Join(err, b.Close()); err != nil {
 		return fmt.Errorf("snapshot index: commit: %w", err)
 	}
-	if err := d.lost(); err != nil {
+	if err := d.checkNotLost(); err != nil {
 		return err
 	}
 
@@ -241,8 +251,10 @@ func (w *insertBatch) put(c *SlotChange) error {
 	}
 
 	if written > w.floor() { // no point would see this entry any more
-		err := errors.Join(w.batch.Delete(appendSlotKey(nil, volume, c.Slot, written), nil), w.batch.Delete(digestsKey(volume, c.Slot, written), nil))
-		if err != nil {
+		if err := w.batch.Delete(appendSlotKey(nil, volume, c.Slot, written), nil); err != nil {
+			return err
+		}
+		if err := w.batch.Delete(digestsKey(volume, c.Slot, written), nil); err != nil {
 			return err
 		}
 	}
@@ -325,7 +337,7 @@ func (w *insertBatch) commit() error {
 	if err := w.batch.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: commit: %w", err)
 	}
-	if err := w.d.lost(); err != nil {
+	if err := w.d.checkNotLost(); err != nil {
 		return err
 	}
 

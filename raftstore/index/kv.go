@@ -48,9 +48,9 @@ func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	return nil
 }
 
-// lost returns storepack.ErrFull if writes may not have reached the disk because StopWaiting was
-// called while the disk was full.
-func (d *kv) lost() error {
+// checkNotLost returns storepack.ErrFull if writes may not have reached the disk because
+// StopWaiting was called while the disk was full.
+func (d *kv) checkNotLost() error {
 	if d.fs.Frozen() {
 		return fmt.Errorf("snapshot index: %w: it was closed before that was written", storepack.ErrFull)
 	}

@@ -65,7 +65,7 @@ func (o *Objects) PutManifest(g ident.GroupID, objects *roaring64.Bitmap) error 
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	return o.kv.lost()
+	return o.kv.checkNotLost()
 }
 
 // ForgetManifest removes the set that PutManifest stored for a group.

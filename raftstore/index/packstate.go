@@ -61,7 +61,10 @@ func (p *Packs) UpdateState(no uint32, change func(*PackState)) error {
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
 	s, err := p.State(no)
-	if err = errors.Join(err, p.Register(no)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := p.Register(no); err != nil {
 		return err
 	}
 	change(&s)

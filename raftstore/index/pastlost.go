@@ -1,7 +1,6 @@
 package index
 
 import (
-	"cmp"
 	"encoding/binary"
 	"io"
 
@@ -40,7 +39,11 @@ func (p *pastReader) lostBlocks(f func(volume uint32, slot, number uint64, block
 	for d := (fields{b: rest}); len(d.b) > 0 && err == nil; {
 		var blocks Slot
 		volume, slot, number, encoded := uint32(d.below(1<<32)), d.uvarint(), d.uvarint(), d.bytes(int(d.below(encodedSlotMax)))
-		if err = cmp.Or(d.err, decodeSlot(encoded, &blocks)); err == nil {
+		err = d.err
+		if err == nil {
+			err = decodeSlot(encoded, &blocks)
+		}
+		if err == nil {
 			err = f(volume, slot, number, &blocks)
 		}
 	}

@@ -149,8 +149,14 @@ func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
 func (t *Points) beginForget(p *Point) error {
 	p.Forgetting = true
 	b := t.kv.db.NewBatch()
-	err := errors.Join(b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil), b.Delete(identityKey(p.Point), nil),
-		b.Commit(pebble.NoSync), b.Close())
+	err := b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil)
+	if err == nil {
+		err = b.Delete(identityKey(p.Point), nil)
+	}
+	if err == nil {
+		err = b.Commit(pebble.NoSync)
+	}
+	err = errors.Join(err, b.Close())
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

@@ -139,7 +139,7 @@ func (k *PointWriter) commit(o *pebble.WriteOptions) error {
 	if err := k.batch.Commit(o); err != nil {
 		return fmt.Errorf("snapshot index: commit: %w", err)
 	}
-	if err := k.d.lost(); err != nil {
+	if err := k.d.checkNotLost(); err != nil {
 		return err
 	}
 
@@ -171,10 +171,17 @@ func (k *PointWriter) Commit(p *Point) error {
 
 	number := binary.BigEndian.AppendUint64(nil, p.Number)
 	serial, err := k.d.mark.add(k.batch, p.Group)
-	err = errors.Join(err, k.batch.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil),
-		k.batch.Set(identityKey(p.Point), number, nil), k.d.Volumes.nameVolumes(k.batch, p))
-	if k.flushed {
-		err = errors.Join(err, k.batch.Delete(intakeKey(k.group), nil))
+	if err == nil {
+		err = k.batch.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil)
+	}
+	if err == nil {
+		err = k.batch.Set(identityKey(p.Point), number, nil)
+	}
+	if err == nil {
+		err = k.d.Volumes.nameVolumes(k.batch, p)
+	}
+	if err == nil && k.flushed {
+		err = k.batch.Delete(intakeKey(k.group), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)

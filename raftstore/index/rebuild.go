@@ -154,7 +154,7 @@ func (r *rebuild) flush(o *pebble.WriteOptions) error {
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	return errors.Join(r.d.lost(), r.ctx.Err())
+	return errors.Join(r.d.checkNotLost(), r.ctx.Err())
 }
 
 // verifyPoints determines which points are intact: those whose volumes match the state hashes in
@@ -266,9 +266,10 @@ func (r *rebuild) write() error {
 			if !r.good[g][number] {
 				continue
 			}
-			err := errors.Join(r.put(pointKey(g, number), EncodePoint(p)),
-				r.put(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, number)))
-			if err != nil {
+			if err := r.put(pointKey(g, number), EncodePoint(p)); err != nil {
+				return err
+			}
+			if err := r.put(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, number)); err != nil {
 				return err
 			}
 		}

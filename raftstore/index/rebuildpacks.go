@@ -99,7 +99,11 @@ func (p *packScan) run(referenceBytes int64) (err error) {
 		return err
 	}
 
-	if err := errors.Join(p.unseenFrames(summary.Frames), p.references(file, summary.References)); err != nil || len(p.damage) == 0 {
+	err = p.unseenFrames(summary.Frames)
+	if err == nil {
+		err = p.references(file, summary.References)
+	}
+	if err != nil || len(p.damage) == 0 {
 		return err
 	}
 
@@ -140,7 +144,10 @@ func (p *packScan) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 
 	if r := p.r; typ == storepack.TypeLoose && r.loose != ref.Pack {
 		r.loose = ref.Pack
-		if err := errors.Join(r.d.AllowLoose(), r.d.Packs.PutLoose(ref.Pack)); err != nil {
+		if err := r.d.AllowLoose(); err != nil {
+			return err
+		}
+		if err := r.d.Packs.PutLoose(ref.Pack); err != nil {
 			return err
 		}
 	}
@@ -218,7 +225,10 @@ func (p *packScan) references(file storepack.ReferenceFile, onlyInSummary storep
 		}
 	}
 
-	return errors.Join(r.d.AllowReferences(), r.put(packStateKey(p.no), state.encode()))
+	if err := r.d.AllowReferences(); err != nil {
+		return err
+	}
+	return r.put(packStateKey(p.no), state.encode())
 }
 
 func (r *rebuild) reference(ref *storepack.Reference, from origin) error {

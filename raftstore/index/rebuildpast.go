@@ -113,7 +113,8 @@ func (r *rebuild) entries(in *pastReader, numbers map[uint32]uint32) (described 
 
 		return r.recordChange(numbers[volume], slot, number, origin{rank: rankLost, unreadable: true}, Loc{Ref: nowhere}, blocks.Mask(), 0, heads)
 	})
-	return described, errors.Join(err, r.flush(pebble.NoSync))
+	flushErr := r.flush(pebble.NoSync)
+	return described, errors.Join(err, flushErr)
 }
 
 // replaceRecords makes the points of a manifest replace the group's records up to the newest of

@@ -100,7 +100,7 @@ func (t *Volumes) putFormat(leased uint32) error {
 	if err := t.kv.db.Set([]byte{keyFormat}, v, pebble.Sync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	return t.kv.lost()
+	return t.kv.checkNotLost()
 }
 
 // AllowLoose raises the version of the format, durably, so that frames of storepack.TypeLoose may

@@ -230,7 +230,10 @@ func (ms *Membership) InitCluster() error {
 // voters, updates the roster, removes dead members and raises the feature level.
 func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
-	if err := errors.Join(ms.adjustVoters(), ms.registrar.maintain(ctx), ms.CleanUp()); err != nil {
+	votersErr := ms.adjustVoters()
+	registrarErr := ms.registrar.maintain(ctx)
+	cleanupErr := ms.CleanUp()
+	if err := errors.Join(votersErr, registrarErr, cleanupErr); err != nil {
 		ms.log.Info("cannot update the cluster's membership", "err", err)
 	}
 	if err := ms.levels.upgrade(automaticLevel); err != nil {

@@ -148,7 +148,11 @@ func (e *Enrolment) serveRenewals() {
 			reply.Error = err.Error()
 		}
 
-		err = errors.Join(conn.SetDeadline(time.Now().Add(requestTimeout)), enroll.WriteMessage(conn, reply), conn.Close())
+		err = conn.SetDeadline(time.Now().Add(requestTimeout))
+		if err == nil {
+			err = enroll.WriteMessage(conn, reply)
+		}
+		err = errors.Join(err, conn.Close())
 		if err != nil {
 			e.log.Debug("renewal", "peer", conn.RemoteAddr(), "err", err)
 		}

@@ -83,7 +83,10 @@ func (s *Store) openMark() error {
 	if stored == last && last > 0 {
 		return nil
 	}
-	return errors.Join(m.set(last, true), s.opt.disk.SyncDir(filepath.Dir(path)))
+	if err := m.set(last, true); err != nil {
+		return err
+	}
+	return s.opt.disk.SyncDir(filepath.Dir(path))
 }
 
 // lowerMark prepares for the deletion of the entries in [from, to], so that entries truncated from

@@ -124,7 +124,13 @@ func (s *Set) load() error {
 	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
-	if err := errors.Join(s.store.Poisoned.Load(s.store, ids), s.store.DamagedPacks.Load(s.store), s.store.LoadInherited()); err != nil {
+	if err := s.store.Poisoned.Load(s.store, ids); err != nil {
+		return err
+	}
+	if err := s.store.DamagedPacks.Load(s.store); err != nil {
+		return err
+	}
+	if err := s.store.LoadInherited(); err != nil {
 		return err
 	}
 

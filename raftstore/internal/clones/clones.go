@@ -84,7 +84,8 @@ func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeClon
 	eachPlace := func(do func(disk.Spec) error) (err error) {
 		for _, place := range r.GetPlaces() {
 			if place != "" {
-				err = errors.Join(err, do(disk.Spec{Group: group, Kind: disk.Raw, Place: filepath.Clean(place)}))
+				placeErr := do(disk.Spec{Group: group, Kind: disk.Raw, Place: filepath.Clean(place)})
+				err = errors.Join(err, placeErr)
 			}
 		}
 		return err

@@ -265,7 +265,10 @@ func (p *Bucket) assignIdentity(ctx context.Context) error {
 	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
 		return nil
 	}
-	if err := errors.Join(p.checkGroupsKnown(ctx), p.raft.Consistent(ctx)); err != nil {
+	if err := p.checkGroupsKnown(ctx); err != nil {
+		return err
+	}
+	if err := p.raft.Consistent(ctx); err != nil {
 		return err
 	}
 

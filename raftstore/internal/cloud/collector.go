@@ -159,7 +159,9 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 				k.log.Debug("naming the bucket", "err", err)
 			}
 
-			err := errors.Join(k.purgeGroups(ctx, purged), k.deleteObjects(ctx, purged))
+			purgeErr := k.purgeGroups(ctx, purged)
+			deleteErr := k.deleteObjects(ctx, purged)
+			err := errors.Join(purgeErr, deleteErr)
 			if err == nil && time.Since(looked) >= k.bucket.config.OrphanInterval {
 				err = k.deleteOrphans(ctx)
 				looked = time.Now()

@@ -73,7 +73,10 @@ func (c *Claims) Record(s disk.Spec) error {
 	if durable.ReadJSON(path, claimBytesMax, &old) == nil && old == next {
 		return nil
 	}
-	if err := cmp.Or(durable.MkdirAll(vfs.Default, c.dir), durable.ReplaceJSON(path, next)); err != nil {
+	if err := durable.MkdirAll(vfs.Default, c.dir); err != nil {
+		return fmt.Errorf("recording who uses %s: %w", s.Place, err)
+	}
+	if err := durable.ReplaceJSON(path, next); err != nil {
 		return fmt.Errorf("recording who uses %s: %w", s.Place, err)
 	}
 	return nil

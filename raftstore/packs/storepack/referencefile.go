@@ -117,7 +117,10 @@ func (s *Store) AppendReferences(no uint32, end int64, l References) (int64, err
 	}
 
 	_, err = f.WriteAt(b, end)
-	err = errors.Join(err, f.SyncData(), f.Close())
+	if err == nil {
+		err = f.SyncData()
+	}
+	err = errors.Join(err, f.Close())
 	if err == nil && end == 0 {
 		err = durable.SyncDir(s.opt.FS, s.dir)
 	}
@@ -179,7 +182,10 @@ func (s *Store) deleteReferences(no uint32) error {
 	if !exists {
 		return nil
 	}
-	if err := errors.Join(durable.Remove(s.opt.FS, s.referencePath(no)), durable.SyncDir(s.opt.FS, s.dir)); err != nil {
+	if err := durable.Remove(s.opt.FS, s.referencePath(no)); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(s.opt.FS, s.dir); err != nil {
 		return err
 	}
 

@@ -339,7 +339,10 @@ func (s *Store) Delete(no uint32) (bool, error) {
 
 	delete(s.packs, no)
 	s.mu.Unlock()
-	err := errors.Join(durable.Remove(s.opt.FS, s.Summaries.path(no)), s.deleteReferences(no))
+	err := durable.Remove(s.opt.FS, s.Summaries.path(no))
+	if err == nil {
+		err = s.deleteReferences(no)
+	}
 	if i == nil {
 		return err == nil, err
 	}
@@ -411,7 +414,10 @@ func (s *Store) finishLocked(t temperature) error {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	err := errors.Join(s.finishLocked(hot), s.finishLocked(cold), s.finishLocked(coldDeltas))
+	hotErr := s.finishLocked(hot)
+	coldErr := s.finishLocked(cold)
+	deltasErr := s.finishLocked(coldDeltas)
+	err := errors.Join(hotErr, coldErr, deltasErr)
 	s.mu.Unlock()
 	if s.ahead != nil {
 		s.ahead.close()

@@ -138,7 +138,10 @@ func (s *Summaries) Read(no uint32, known References) (m Summary, err error) {
 	b, err := s.readFile(no)
 	seen := map[string]bool{}
 	newFrames(known.encode(), seen, func(pack.Frame, []byte) {})
-	newFrames(b, seen, func(frame pack.Frame, _ []byte) { err = cmp.Or(err, m.add(no, frame)) })
+	newFrames(b, seen, func(frame pack.Frame, _ []byte) {
+		addErr := m.add(no, frame)
+		err = cmp.Or(err, addErr)
+	})
 	if err != nil {
 		return m, fmt.Errorf("%s: %w", summaryFileName(no), err)
 	}

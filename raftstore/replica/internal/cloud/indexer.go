@@ -96,7 +96,8 @@ func (x *Indexer) round(ctx context.Context) error {
 	}
 
 	x.compact()
-	return errors.Join(failed, x.deleter.DeleteDead())
+	deleteErr := x.deleter.DeleteDead()
+	return errors.Join(failed, deleteErr)
 }
 
 // candidate is a block in an object that an index entry could refer to.

@@ -48,7 +48,8 @@ func (u *Uploader) RewriteSparse(ctx context.Context) error {
 	}
 
 	u.queueForeign()
-	return errors.Join(bad, u.rewriteReferenced(ctx))
+	rewriteErr := u.rewriteReferenced(ctx)
+	return errors.Join(bad, rewriteErr)
 }
 
 // reference names an object to which entries of a group may refer.
@@ -130,19 +131,26 @@ func (u *Uploader) continuePass(ctx context.Context, pass *store.Search) error {
 	began := time.Now()
 	found, next, err := u.objects.s.SearchEntries(ctx, *pass)
 	u.nextSearch = began.Add(searchPause * time.Since(began))
+	if err != nil && !store.IsDamage(err) {
+		return err
+	}
 
 	frames := make([]store.Frame, len(found))
 	for i := range found {
 		frames[i] = store.Frame(found[i])
 	}
 
-	if err = cmp.Or(err, u.uploadFrames(ctx, pass.Group, frames)); err != nil && !store.IsDamage(err) {
-		return err
+	uploadErr := u.uploadFrames(ctx, pass.Group, frames)
+	if uploadErr != nil && !store.IsDamage(uploadErr) {
+		return uploadErr
 	}
-	if pass.From = next; next == (store.Cursor{}) {
+
+	pass.From = next
+	if next == (store.Cursor{}) {
 		delete(u.passes, pass.Group)
 	}
-	return err
+
+	return cmp.Or(err, uploadErr)
 }
 
 // framesOf lists the frames of an object, translated to the volume numbers of this node's index.

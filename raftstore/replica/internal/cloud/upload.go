@@ -66,7 +66,9 @@ func (u *Uploader) Run() {
 
 	t := NewManifestWriter(u.objects, u.groups, u.deleter)
 	for u.converting || backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
-		err := errors.Join(u.Round(s.Ctx, time.Now()), u.RewriteSparse(s.Ctx))
+		uploadErr := u.Round(s.Ctx, time.Now())
+		rewriteErr := u.RewriteSparse(s.Ctx)
+		err := errors.Join(uploadErr, rewriteErr)
 		manifestErr := t.round(s.Ctx, time.Now())
 		if s.Ctx.Err() != nil {
 			return
@@ -112,7 +114,8 @@ func (u *Uploader) track(recent []uint32, now time.Time) (err error) {
 	for _, no := range recent {
 		u.seen[no] = cmp.Or(u.seen[no], now)
 		if !s.PackStore.Closed(no) && now.Sub(u.seen[no]) >= u.objects.uploadAfter {
-			err = errors.Join(err, s.PackStore.FinishPack())
+			finishErr := s.PackStore.FinishPack()
+			err = errors.Join(err, finishErr)
 		}
 		if s.PackStore.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
 			s.Index.Packs.PutDead(no) // its blocks may have died while it was still open
@@ -126,7 +129,8 @@ func (u *Uploader) track(recent []uint32, now time.Time) (err error) {
 		}
 	}
 
-	return errors.Join(err, u.deleter.DeleteDead())
+	deleteErr := u.deleter.DeleteDead()
+	return errors.Join(err, deleteErr)
 }
 
 // uploadInherited uploads one batch of inherited packs. It starts at a random one, so that the

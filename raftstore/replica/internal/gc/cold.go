@@ -98,7 +98,8 @@ func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done b
 		err = nil
 	}
 
-	err = errors.Join(err, c.deleter.DeleteDead())
+	deleteErr := c.deleter.DeleteDead()
+	err = errors.Join(err, deleteErr)
 	_ = backoff.Sleep(ctx, time.Duration(pause*float64(min(time.Since(began), pauseMax)))) // the caller checks ctx
 	return true, err
 }

@@ -139,7 +139,9 @@ func (d *Deleter) RunRestore() {
 		case <-d.s.LostNotes.Added():
 		case <-again:
 		}
-		if err := errors.Join(d.s.LostNotes.Restore(d.s.Ctx), d.DeleteDead()); err != nil && d.s.Ctx.Err() == nil {
+		restoreErr := d.s.LostNotes.Restore(d.s.Ctx)
+		deleteErr := d.DeleteDead()
+		if err := errors.Join(restoreErr, deleteErr); err != nil && d.s.Ctx.Err() == nil {
 			d.s.Opt.Logger.Error("replica: cannot restore the metadata of a damaged store pack yet; a rebuild of the index may leave out points", "err", err)
 			again = time.After(time.Minute)
 		}

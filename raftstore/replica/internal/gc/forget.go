@@ -60,7 +60,8 @@ func (f *Forgetter) Step(g *group.Group) error {
 		}
 	}
 
-	return errors.Join(failed, f.forget(g, todo))
+	forgetErr := f.forget(g, todo)
+	return errors.Join(failed, forgetErr)
 }
 
 // forgetsMax limits the points that one step forgets. A shortened retention policy can expire very

@@ -117,8 +117,8 @@ func (j *job) prepare(cold bool) error {
 	}
 
 	for _, d := range j.domains {
-		if shares {
-			err = errors.Join(err, j.findCopies(d))
+		if err == nil && shares {
+			err = j.findCopies(d)
 		}
 	}
 
@@ -179,7 +179,8 @@ func (j *job) withdrawFull(d *domain) (err error) {
 	for no := range j.pinned {
 		if no != j.no && !j.acceptsReferences(no) {
 			d.copies.Withdraw(no)
-			err = errors.Join(err, j.s.PackStore.Finish(no))
+			finishErr := j.s.PackStore.Finish(no)
+			err = errors.Join(err, finishErr)
 		}
 	}
 	return err

@@ -53,14 +53,17 @@ func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error)
 			continue
 		}
 		if !c.s.PackStore.Closed(no) {
-			err, again = errors.Join(err, c.s.PackStore.Finish(no)), c.opt.RepackAfter
+			finishErr := c.s.PackStore.Finish(no)
+			err = errors.Join(err, finishErr)
+			again = c.opt.RepackAfter
 		}
 		if c.s.PackStore.Closed(no) {
 			due = append(due, no)
 		}
 	}
 
-	if err = errors.Join(err, c.compactAll(ctx, due, func() bool { return c.UntilIdle() <= 0 })); err != nil {
+	compactErr := c.compactAll(ctx, due, func() bool { return c.UntilIdle() <= 0 })
+	if err = errors.Join(err, compactErr); err != nil {
 		return c.opt.RepackAfter, err
 	}
 	if len(due) > 0 {

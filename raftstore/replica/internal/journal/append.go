@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"errors"
 	"slices"
 	"time"
 
@@ -237,7 +236,13 @@ func (j *Journal) writeFiles(seg *segment, r *record, payloads [][]byte) error {
 
 // sync makes a segment durable that gets no further record.
 func (j *Journal) sync(seg *segment) error {
-	err := errors.Join(j.syncFile(seg, dataSuffix), j.syncFile(seg, indexSuffix), j.syncDirs(seg))
+	err := j.syncFile(seg, dataSuffix)
+	if err == nil {
+		err = j.syncFile(seg, indexSuffix)
+	}
+	if err == nil {
+		err = j.syncDirs(seg)
+	}
 	if j.isRemoved(seg) {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -79,7 +78,14 @@ func (j *Journal) Close() {
 
 func (j *Journal) syncDirs(seg *segment) error {
 	fsys := j.s.Opt.FS
-	return errors.Join(durable.SyncDir(fsys, j.dir(seg.group)), durable.SyncDir(fsys, j.s.Path(Dir)), durable.SyncDir(fsys, j.s.Path()))
+	if err := durable.SyncDir(fsys, j.dir(seg.group)); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(fsys, j.s.Path(Dir)); err != nil {
+		return err
+	}
+
+	return durable.SyncDir(fsys, j.s.Path())
 }
 
 // removeLocked removes the matching segments of a group, and releases their bases. Their files are

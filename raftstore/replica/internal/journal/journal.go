@@ -81,7 +81,8 @@ func (j *Journal) Load() {
 
 	for _, name := range names {
 		if id, notGroup := ident.ParseUUID(name); notGroup == nil {
-			err = errors.Join(err, j.loadGroup(ident.GroupID{UUID: id}))
+			loadErr := j.loadGroup(ident.GroupID{UUID: id})
+			err = errors.Join(err, loadErr)
 		} else { // the scratch file of an interrupted assembly
 			err = errors.Join(err, j.s.Opt.FS.RemoveAll(j.s.Path(Dir, name)))
 		}

@@ -126,7 +126,8 @@ func (r *Replay) noteDamage(err error) error {
 	}
 	r.j.s.Opt.Logger.Error("journal: a point is damaged; the time up to the next stored point is a gap", "group", r.seg.group, "err", err)
 	r.j.damaged.Add(1)
-	return errors.Join(err, r.j.changeFlags(r.seg, []uint64{r.current.number}, 0, flagReplayable))
+	flagErr := r.j.changeFlags(r.seg, []uint64{r.current.number}, 0, flagReplayable)
+	return errors.Join(err, flagErr)
 }
 
 // removeSegment removes a segment that has lost a file.

@@ -51,7 +51,8 @@ func (s *Scrubber) Digest(ctx context.Context) (err error) {
 				newest: newest.Number,
 				left:   !hasVolume(newest.Point, volume),
 			}
-			err = errors.Join(err, d.run(ctx))
+			digestErr := d.run(ctx)
+			err = errors.Join(err, digestErr)
 		}
 	}
 

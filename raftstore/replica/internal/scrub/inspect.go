@@ -47,7 +47,9 @@ func Inspect(ctx context.Context, s *store.Store, q Inspection) (Report, error) 
 		err = k.report.Locked[0]
 	}
 	if err == nil {
-		err = errors.Join(k.readIndex(), k.resolve(false))
+		readErr := k.readIndex()
+		resolveErr := k.resolve(false)
+		err = errors.Join(readErr, resolveErr)
 	}
 	return k.report, err
 }

@@ -44,7 +44,10 @@ func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unu
 	var blocks index.Slot
 	var frames []storepack.Ref
 	for first, count := range slotParts(o.Blocks) {
-		if err := cmp.Or(ctx.Err(), view.Blocks(first, blocks[:count])); err != nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := view.Blocks(first, blocks[:count]); err != nil {
 			return err
 		}
 

@@ -1,7 +1,6 @@
 package scrub
 
 import (
-	"cmp"
 	"context"
 	"iter"
 
@@ -36,7 +35,10 @@ func (s *Scrubber) Rescue(ctx context.Context, o disk.Overwritten) (needed range
 	affected := func(b *index.Block) bool { return damaged[b.Loc.Pack] || damaged[b.Base.Pack] }
 	for first, count := range slotParts(o.Blocks) {
 		content := make([]byte, count*leaf.BlockSize)
-		if err := cmp.Or(ctx.Err(), o.ReadAt(content, int64(first)*leaf.BlockSize)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if err := o.ReadAt(content, int64(first)*leaf.BlockSize); err != nil {
 			return nil, err
 		}
 		if err := k.collect(b, first/index.SlotBlocks, int(first%index.SlotBlocks), content, affected); err != nil {

@@ -302,7 +302,8 @@ func (k *pass) check(s *index.Slot, i int) (n int, err error) {
 func (k *pass) block(b *index.Block) (err error) {
 	for _, at := range b.Locs() {
 		if at != (index.Loc{}) {
-			err = cmp.Or(err, k.frame(at.Ref))
+			frameErr := k.frame(at.Ref)
+			err = cmp.Or(err, frameErr)
 		}
 	}
 	return err

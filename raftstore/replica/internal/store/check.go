@@ -92,7 +92,10 @@ func (s *Store) MarkIndexUsed() {
 		}
 		f, err := s.Opt.FS.Create(s.Path(indexUsed), durable.Category)
 		if err == nil {
-			err = errors.Join(f.Sync(), f.Close(), durable.SyncDir(s.Opt.FS, s.Opt.Dir))
+			err = errors.Join(f.Sync(), f.Close())
+		}
+		if err == nil {
+			err = durable.SyncDir(s.Opt.FS, s.Opt.Dir)
 		}
 		if err != nil {
 			s.Opt.Logger.Warn("replica: cannot create the file that marks the snapshot index as used", "err", err)

@@ -39,7 +39,10 @@ func (s *Store) NoteDamage(err error) {
 
 	f, err := s.Opt.FS.Create(s.Path("index", damageMark), durable.Category)
 	if err == nil {
-		err = errors.Join(f.Close(), durable.SyncDir(s.Opt.FS, s.Path("index")))
+		err = f.Close()
+	}
+	if err == nil {
+		err = durable.SyncDir(s.Opt.FS, s.Path("index"))
 	}
 	if err != nil {
 		s.Opt.Logger.Warn("replica: cannot mark the index as damaged", "err", err)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -78,7 +77,10 @@ func (d *DamagedPacks) Add(no uint32) bool {
 	d.packs[no] = true
 	f, err := d.s.Opt.FS.Create(d.path(no), durable.Category)
 	if err == nil {
-		err = errors.Join(f.Close(), durable.SyncDir(d.s.Opt.FS, d.s.Opt.Dir))
+		err = f.Close()
+	}
+	if err == nil {
+		err = durable.SyncDir(d.s.Opt.FS, d.s.Opt.Dir)
 	}
 	if err != nil {
 		d.s.Opt.Logger.Warn("replica: cannot mark a pack as damaged", "err", err)

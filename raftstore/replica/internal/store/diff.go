@@ -221,5 +221,9 @@ func (w *View) differing(from *View) (*roaring64.Bitmap, error) {
 		slots.AddRange(first/index.SlotBlocks, (first+count)/index.SlotBlocks)
 		return nil
 	}
-	return slots, errors.Join(from.runs(add), w.runs(add))
+	err := from.runs(add)
+	if err == nil {
+		err = w.runs(add)
+	}
+	return slots, err
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -55,7 +54,10 @@ func numberAside(fs vfs.FS, dir string) error {
 	for i := 2; ; i++ {
 		name := fmt.Sprintf("%s.%d", dir, i)
 		if _, err := fs.Stat(name); err != nil {
-			return errors.Join(ignoreAbsent(err), fs.Rename(dir, name))
+			if err := ignoreAbsent(err); err != nil {
+				return err
+			}
+			return fs.Rename(dir, name)
 		}
 	}
 }

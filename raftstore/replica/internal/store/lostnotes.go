@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -95,7 +94,10 @@ func (l *LostNotes) writeAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.flush(), l.s.Index.Sync())
+	if err := n.flush(); err != nil {
+		return err
+	}
+	return l.s.Index.Sync()
 }
 
 // addGroup adds the records of a group's points, and the zero blocks of their entries. It cannot
@@ -111,7 +113,10 @@ func (n *notes) addGroup(ctx context.Context, g ident.GroupID) error {
 		for _, v := range p.Volumes {
 			newest[v.Number] = number
 		}
-		return cmp.Or(n.addPoint(p), n.flushIfFull(ctx))
+		if err := n.addPoint(p); err != nil {
+			return err
+		}
+		return n.flushIfFull(ctx)
 	})
 
 	for volume, last := range newest {

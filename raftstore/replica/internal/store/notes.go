@@ -71,7 +71,10 @@ func (n *notes) flush() error {
 		return err
 	}
 	defer batch.Release()
-	return errors.Join(batch.Sync(), n.s.Index.Packs.Register(batch.Pack()))
+	if err := batch.Sync(); err != nil {
+		return err
+	}
+	return n.s.Index.Packs.Register(batch.Pack())
 }
 
 func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {

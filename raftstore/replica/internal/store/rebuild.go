@@ -94,7 +94,11 @@ func (r *Rebuild) build(ctx context.Context, pasts []index.Manifest, report func
 		return err
 	}
 
-	err = errors.Join(fs.RemoveAll(r.path(newIndexDir)), replaceIndex(fs, r.opt.Dir)) // clean up after an interrupted call
+	// An interrupted call may have left a partial index, or a complete one that is not in place.
+	err = fs.RemoveAll(r.path(newIndexDir))
+	if err == nil {
+		err = replaceIndex(fs, r.opt.Dir)
+	}
 	if err == nil {
 		err = store.SyncFound() // the new index may refer to anything in the packs
 	}
@@ -150,12 +154,21 @@ func replaceIndex(fs vfs.FS, dir string) error {
 	}
 
 	if _, err := fs.Stat(path("index")); err == nil {
-		if err := errors.Join(fs.RemoveAll(path(OldIndexDir)), fs.Rename(path("index"), path(OldIndexDir)), durable.SyncDir(fs, dir)); err != nil {
+		if err := fs.RemoveAll(path(OldIndexDir)); err != nil {
+			return fmt.Errorf("put the old index aside: %w", err)
+		}
+		if err := fs.Rename(path("index"), path(OldIndexDir)); err != nil {
+			return fmt.Errorf("put the old index aside: %w", err)
+		}
+		if err := durable.SyncDir(fs, dir); err != nil {
 			return fmt.Errorf("put the old index aside: %w", err)
 		}
 	}
 
-	if err := errors.Join(ignoreAbsent(fs.Remove(path(indexUsed))), fs.Rename(path(RebuiltIndexDir), path("index"))); err != nil {
+	if err := ignoreAbsent(fs.Remove(path(indexUsed))); err != nil {
+		return err
+	}
+	if err := fs.Rename(path(RebuiltIndexDir), path("index")); err != nil {
 		return err
 	}
 	return durable.SyncDir(fs, dir)

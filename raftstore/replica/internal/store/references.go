@@ -56,7 +56,8 @@ func (s *Store) appendReferences(no uint32, list storepack.References) error {
 
 	if err != nil { // the state of the file is unknown
 		s.NoteDamage(storepack.ErrDamaged)
-		return errors.Join(err, s.setReferencesEnd(no, index.ReferencesEndUnknown))
+		markErr := s.setReferencesEnd(no, index.ReferencesEndUnknown)
+		return errors.Join(err, markErr)
 	}
 
 	return s.Index.Packs.UpdateState(no, func(state *index.PackState) {
@@ -122,7 +123,10 @@ func (s *Store) restoreReferences(no uint32, found storepack.References) (storep
 	}
 
 	// After a crash, the old length must not be applied to the new file.
-	if err := errors.Join(s.setReferencesEnd(no, index.ReferencesEndUnknown), s.Index.Sync()); err != nil {
+	if err := s.setReferencesEnd(no, index.ReferencesEndUnknown); err != nil {
+		return nil, err
+	}
+	if err := s.Index.Sync(); err != nil {
 		return nil, err
 	}
 

@@ -87,7 +87,10 @@ func (s *Store) Open(remote storepack.Remote) error {
 	if err := durable.MkdirAll(s.Opt.FS, s.Path("disks")); err != nil {
 		return err
 	}
-	if err := errors.Join(s.removeLocators(), replaceIndex(s.Opt.FS, s.Opt.Dir)); err != nil {
+	if err := s.removeLocators(); err != nil {
+		return err
+	}
+	if err := replaceIndex(s.Opt.FS, s.Opt.Dir); err != nil {
 		return err
 	}
 
