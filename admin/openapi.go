@@ -37,7 +37,8 @@ var directDocument = sync.OnceValues(func() ([]byte, error) {
 	err := editMember(document, "paths", func(paths *map[string]map[string]jsonObject) (err error) {
 		for _, path := range *paths {
 			for _, operation := range path {
-				err = errors.Join(err, makeDirect(operation))
+				operationErr := makeDirect(operation)
+				err = errors.Join(err, operationErr)
 			}
 		}
 		return err
@@ -72,7 +73,8 @@ func makeDirect(operation jsonObject) error {
 			delete(*responses, "202")
 		}
 		for _, response := range *responses {
-			err = errors.Join(err, editMember(response, "content", removeStream))
+			responseErr := editMember(response, "content", removeStream)
+			err = errors.Join(err, responseErr)
 		}
 		return err
 	})

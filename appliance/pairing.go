@@ -19,7 +19,8 @@ func (s *System) EnterPair() error {
 		return err
 	}
 	if err := s.applyPairing(); err != nil {
-		return errors.Join(err, s.LeavePair())
+		leaveErr := s.LeavePair()
+		return errors.Join(err, leaveErr)
 	}
 	return nil
 }

@@ -220,7 +220,9 @@ func (s pairedGateway) EnterPair() error {
 // ListenAt implements pair.Gateway.
 func (s pairedGateway) ListenAt(service netip.Addr) error {
 	wasOpen := len(s.Addresses().OpenToOthers()) > 0
-	if err := errors.Join(s.frontends.ListenAt(service), s.adminPort.ListenAt(service)); err != nil {
+	frontendsErr := s.frontends.ListenAt(service)
+	adminErr := s.adminPort.ListenAt(service)
+	if err := errors.Join(frontendsErr, adminErr); err != nil {
 		return err
 	}
 	if !wasOpen {

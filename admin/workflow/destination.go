@@ -92,7 +92,8 @@ func CloneMoment(ctx context.Context, d Cloner, m api.Moment, in api.CloneCreate
 		clone, err := d.CreateClone(ctx, one)
 		if err != nil {
 			for _, x := range created {
-				err = errors.Join(err, d.DeleteClone(context.WithoutCancel(ctx), x.Name, false))
+				deleteErr := d.DeleteClone(context.WithoutCancel(ctx), x.Name, false)
+				err = errors.Join(err, deleteErr)
 			}
 			return nil, err
 		}

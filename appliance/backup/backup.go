@@ -233,7 +233,10 @@ func put(dir string, f entry) error {
 	}
 
 	_, err = file.Write(f.data)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err == nil {
+		err = file.Sync()
+	}
+	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
 

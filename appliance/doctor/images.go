@@ -58,7 +58,10 @@ func imagesOf(l *libvirt.Libvirt, d libvirt.Domain) (images []image, err error) 
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
 		return nil, nil
 	}
-	if err = cmp.Or(err, domain.Unmarshal(text)); err != nil || domain.Devices == nil {
+	if err == nil {
+		err = domain.Unmarshal(text)
+	}
+	if err != nil || domain.Devices == nil {
 		return nil, err
 	}
 

@@ -124,7 +124,11 @@ func withTrialVM(ctx context.Context, conn *virt.Conn, dir string, try func(tria
 		if path != "" {
 			err = mayWrite(path) // libvirt has given the file to QEMU
 		}
-		return cmp.Or(err, try(trialVM{l, domain}), l.DomainDestroy(domain))
+		if err == nil {
+			err = try(trialVM{l, domain})
+		}
+		destroyErr := l.DomainDestroy(domain)
+		return cmp.Or(err, destroyErr)
 	})
 }
 
@@ -135,7 +139,10 @@ func (vm trialVM) monitor(command string, args qmp.Args) error {
 	}
 	text, err := vm.libvirt.QEMUDomainMonitorCommand(vm.domain, string(request), 0)
 	var reply struct{ Error *struct{ Desc string } }
-	if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &reply)
+	}
+	if err == nil && reply.Error != nil {
 		err = fmt.Errorf("QEMU: %s (the cause may be AppArmor, SELinux, or the mode of a directory)", reply.Error.Desc)
 	}
 	return err

@@ -53,7 +53,8 @@ func examineService(ctx context.Context, role service.Role) []Finding {
 
 	var inside []Finding
 	out, err := role.RunInSandbox(ctx, "doctor", "--"+SandboxFlag, string(role))
-	if err = cmp.Or(err, json.Unmarshal(out, &inside)); err != nil {
+	parseErr := json.Unmarshal(out, &inside)
+	if err = cmp.Or(err, parseErr); err != nil {
 		r.add("service", Error, "", "the remaining checks could not run: %v", err)
 	}
 	return append(r.sorted(), inside...)

@@ -176,7 +176,9 @@ func (s *Supervisor) becomeMember(ctx context.Context, seen *snapshot, at netip.
 
 	if err != nil {
 		t.fs.Disable()
-		return errors.Join(err, l.Close(), t.gateway.LeavePair())
+		closeErr := l.Close()
+		leaveErr := t.gateway.LeavePair()
+		return errors.Join(err, closeErr, leaveErr)
 	}
 
 	s.opt.Event("info", "pair.created", fmt.Sprintf("this gateway is the primary of a new pair at %s, and waits for its partner", at))

@@ -47,7 +47,8 @@ func (s *Supervisor) holdAddress() error {
 	}
 	release, err := s.service.Hold(s.hasLease)
 	if err != nil {
-		return errors.Join(err, t.gateway.ListenAt(netip.Addr{}))
+		unlistenErr := t.gateway.ListenAt(netip.Addr{})
+		return errors.Join(err, unlistenErr)
 	}
 	t.releaseAddress = release
 	return nil

@@ -1,7 +1,6 @@
 package pair
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 
@@ -19,7 +18,11 @@ const savedDir = "saved"
 func (s *Supervisor) save(path string, content []byte) (saved string, err error) {
 	saved = filepath.Join(s.opt.Dir, savedDir, fmt.Sprintf("%08x", crc32c.Sum(content)), path)
 	var files durable.Files
-	if err := cmp.Or(files.MkdirAll(filepath.Dir(saved)), files.Replace(saved, content)); err != nil {
+	err = files.MkdirAll(filepath.Dir(saved))
+	if err == nil {
+		err = files.Replace(saved, content)
+	}
+	if err != nil {
 		return "", fmt.Errorf("saving the partner's version of %s: %w", path, err)
 	}
 	return saved, nil

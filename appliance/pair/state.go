@@ -121,7 +121,10 @@ func createState(dir string, st state) (*stateFile, error) {
 }
 
 func makeDir(dir string) error {
-	return errors.Join(os.MkdirAll(dir, 0o700), durable.SyncOSDir(filepath.Dir(dir)))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return durable.SyncOSDir(filepath.Dir(dir))
 }
 
 // openState opens the state file in dir, and makes both slots equal and durable. It returns

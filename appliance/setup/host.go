@@ -38,7 +38,10 @@ func qemuAccount(ctx context.Context) (a service.Account, err error) {
 	var caps libvirtxml.Caps
 	err = virt.Call(ctx, virt.SystemURI, func(l *libvirt.Libvirt) error {
 		text, err := l.ConnectGetCapabilities()
-		return cmp.Or(err, caps.Unmarshal(text))
+		if err != nil {
+			return err
+		}
+		return caps.Unmarshal(text)
 	})
 
 	for _, model := range caps.Host.SecModel {

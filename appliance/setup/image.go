@@ -58,6 +58,8 @@ func (m Member) Join(ctx context.Context, join JoinFunc, t enroll.Token, replace
 // node that runs in data.
 func PrepareSite(ctx context.Context, data, nodeName, gatewayName string) error {
 	return atNode(ctx, data, func(ctx context.Context, node *client.Client) error {
-		return cmp.Or(ensureMinimumRetention(ctx, node), addToSite(ctx, node, nodeName, gatewayName))
+		retentionErr := ensureMinimumRetention(ctx, node)
+		siteErr := addToSite(ctx, node, nodeName, gatewayName)
+		return cmp.Or(retentionErr, siteErr)
 	})
 }

@@ -126,7 +126,14 @@ func (p *planner) directory(dir string, owner service.Account, mode os.FileMode,
 		return
 	}
 	p.add(func(context.Context) error {
-		return cmp.Or(os.MkdirAll(dir, 0o755), os.Chown(dir, owner.UID, owner.GID), os.Chmod(dir, mode))
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		if err := os.Chown(dir, owner.UID, owner.GID); err != nil {
+			return err
+		}
+
+		return os.Chmod(dir, mode)
 	}, "%s %s, for %s.", verb, dir, purpose)
 }
 
@@ -165,7 +172,10 @@ func (p *planner) save(s *settings) error {
 		}
 		s.stale = true
 		p.add(func(context.Context) error {
-			return errors.Join(service.WriteFile(path, 0o600, text), service.Own(path))
+			if err := service.WriteFile(path, 0o600, text); err != nil {
+				return err
+			}
+			return service.Own(path)
 		},
 			"Set in %s: %s.", path, strings.Join(s.changed, "; "))
 	} else if owner, mode, err := ownerOf(path); err == nil && owner.UID != p.user.UID && mode.Perm() == 0o600 {
@@ -248,7 +258,11 @@ func (p *planner) start(ctx context.Context, s *settings) error {
 	}
 
 	p.add(func(ctx context.Context) error {
-		if err := cmp.Or(service.Run(ctx, "systemctl", "daemon-reload"), service.Run(ctx, "systemctl", "restart", unit)); err != nil {
+		err := service.Run(ctx, "systemctl", "daemon-reload")
+		if err == nil {
+			err = service.Run(ctx, "systemctl", "restart", unit)
+		}
+		if err != nil {
 			return api.Advise(err, "%s", api.Step("to see why the service has not started", "journalctl -e -u "+unit))
 		}
 		return nil

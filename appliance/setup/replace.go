@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -83,7 +82,10 @@ func (s *settings) knownNodes(data string) []string {
 
 // saveNodes replaces the addresses that a gateway has learned.
 func (s *settings) saveNodes(data string, addresses []string) error {
-	return errors.Join(certs.SaveMembers(durable.Files{}, s.certs(), addresses), certs.SaveMembers(durable.Files{}, data, addresses))
+	if err := certs.SaveMembers(durable.Files{}, s.certs(), addresses); err != nil {
+		return err
+	}
+	return certs.SaveMembers(durable.Files{}, data, addresses)
 }
 
 // firstAnswering returns an address at which a node proves that it belongs to the gateway's

@@ -49,7 +49,10 @@ func loadSettings(r service.Role) (*settings, error) {
 }
 
 func (s *settings) parse(text []byte) error {
-	if err := cmp.Or(s.Parse(s.role.ConfigFile(), text), yaml.Unmarshal(text, &s.document)); err != nil {
+	if err := s.Parse(s.role.ConfigFile(), text); err != nil {
+		return err
+	}
+	if err := yaml.Unmarshal(text, &s.document); err != nil {
 		return err
 	}
 	if len(s.document.Content) == 0 || s.document.Content[0].Kind != yaml.MappingNode {

@@ -90,7 +90,10 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	if err := p.configureGateway(sourceHost); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(p.allowSockets(), p.start(ctx, p.gateway)); err != nil {
+	if err := p.allowSockets(); err != nil {
+		return nil, err
+	}
+	if err := p.start(ctx, p.gateway); err != nil {
 		return nil, err
 	}
 	return p.changes, nil
@@ -164,7 +167,10 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 		p.add(func(context.Context) error { return o.InitCluster(node.certs(), p.Name) }, "Create a cluster with the node %s.", p.Name)
 	}
 
-	if err := errors.Join(p.allowSockets(), p.start(ctx, node)); err != nil {
+	if err := p.allowSockets(); err != nil {
+		return nil, err
+	}
+	if err := p.start(ctx, node); err != nil {
 		return nil, err
 	}
 

@@ -49,7 +49,11 @@ func (c *Console) setUp(ctx context.Context) error {
 	}
 
 	c.say("set up as %s", strings.Join(roles, " and "))
-	return errors.Join(c.Run(ctx, "systemctl", "stop", firstboot.WelcomeUnit), c.Machine.Start(ctx, roles))
+
+	// The roles must start even if the set-up form cannot be stopped.
+	stopErr := c.Run(ctx, "systemctl", "stop", firstboot.WelcomeUnit)
+	startErr := c.Machine.Start(ctx, roles)
+	return errors.Join(stopErr, startErr)
 }
 
 func (c *Console) repeatSetup(ctx context.Context) error {

@@ -1,7 +1,6 @@
 package firstboot
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -61,7 +60,11 @@ func (a *Activation) Apply(ctx context.Context, p *Plan) (api.SetupResult, error
 	a.before = networkState{settings: *m.networkSettings(), cards: m.Cards(), temporary: a.temporary}
 	result, err := a.apply(ctx, p)
 	if err != nil {
-		err = errors.Join(err, m.stopRoles(ctx, Roles...), m.removeRoleConfigs(), a.restoreNetwork(ctx))
+		// Each part of the rollback runs even if another fails.
+		stopErr := m.stopRoles(ctx, Roles...)
+		removeErr := m.removeRoleConfigs()
+		networkErr := a.restoreNetwork(ctx)
+		err = errors.Join(err, stopErr, removeErr, networkErr)
 		m.setLastError(err)
 		return api.SetupResult{}, err
 	}
@@ -90,7 +93,10 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 	if err := m.apply(ctx, s); err != nil {
 		return result, err
 	}
-	if err := cmp.Or((durable.Files{}).MkdirAll(m.standbyDir()), m.Own(m.standbyDir())); err != nil {
+	if err := (durable.Files{}).MkdirAll(m.standbyDir()); err != nil {
+		return result, err
+	}
+	if err := m.Own(m.standbyDir()); err != nil {
 		return result, err
 	}
 	if err := a.switchAddresses(ctx, p); err != nil {
@@ -142,8 +148,12 @@ func (m *Machine) previousSettings() (*Settings, error) {
 
 func (a *Activation) startRole(ctx context.Context, p *Plan, s *Settings, role string) error {
 	m := a.Machine
-	err := errors.Join(m.adoptWebCertificate(a.WebDir, role), a.enrol(ctx, p, s, role))
-	if err := errors.Join(err, m.ownIdentityFiles(role)); err != nil {
+	err := m.adoptWebCertificate(a.WebDir, role)
+	if err == nil {
+		err = a.enrol(ctx, p, s, role)
+	}
+	ownErr := m.ownIdentityFiles(role)
+	if err := errors.Join(err, ownErr); err != nil {
 		return err
 	}
 	if err := m.writeRoleConfigs(s); err != nil {

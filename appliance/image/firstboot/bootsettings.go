@@ -62,7 +62,12 @@ func (m *Machine) ConfirmBootSettings(ctx context.Context) error {
 	}
 
 	if failed != nil && ctx.Err() == nil {
-		err = errors.Join(m.stopRoles(ctx, Roles...), m.apply(ctx, kept), m.reloadNetwork(ctx, &boot, kept), m.Start(ctx, kept.roles()))
+		// Each part of the rollback runs even if another fails.
+		stopErr := m.stopRoles(ctx, Roles...)
+		applyErr := m.apply(ctx, kept)
+		networkErr := m.reloadNetwork(ctx, &boot, kept)
+		startErr := m.Start(ctx, kept.roles())
+		err = errors.Join(stopErr, applyErr, networkErr, startErr)
 		m.setLastError(withPrevious(fmt.Errorf("boot settings of instance %q: %w", boot.Instance, failed), err))
 	}
 

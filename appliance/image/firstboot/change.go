@@ -116,7 +116,14 @@ func (m *Machine) setEarlyNetwork(ctx context.Context, cards []api.NetworkCard) 
 		return err
 	}
 	old, next := m.networkSettings(), &Settings{Cards: cards}
-	return errors.Join(m.writeRunFile(earlyCardsPath, text), m.writeNetwork(next), m.reloadNetwork(ctx, old, next))
+	if err := m.writeRunFile(earlyCardsPath, text); err != nil {
+		return err
+	}
+	if err := m.writeNetwork(next); err != nil {
+		return err
+	}
+
+	return m.reloadNetwork(ctx, old, next)
 }
 
 // setCards changes the network in s, together with the addresses that the roles advertise.
@@ -232,8 +239,15 @@ func (m *Machine) switchSettings(ctx context.Context, from, to *Settings) error 
 	if err := m.stopRoles(ctx, changed...); err != nil {
 		return err
 	}
-	err := errors.Join(m.writeRoleConfigs(to), m.writeNetwork(to), m.reloadNetwork(ctx, from, to), m.applyTimeServers(ctx, to))
-	return errors.Join(err, m.awaitRoles(ctx, "restart", changed...))
+
+	// A rollback also comes here, so each part is tried, and the stopped roles always restart.
+	rolesErr := m.writeRoleConfigs(to)
+	networkErr := m.writeNetwork(to)
+	reloadErr := m.reloadNetwork(ctx, from, to)
+	clockErr := m.applyTimeServers(ctx, to)
+	err := errors.Join(rolesErr, networkErr, reloadErr, clockErr)
+	restartErr := m.awaitRoles(ctx, "restart", changed...)
+	return errors.Join(err, restartErr)
 }
 
 // reloadNetwork puts the written network files into effect.
@@ -243,7 +257,8 @@ func (m *Machine) reloadNetwork(ctx context.Context, from, to *Settings) error {
 		before := configurationOf(card, m.bindCards(from.Cards))
 		after := configurationOf(card, m.bindCards(to.Cards))
 		if before.MTU != 0 && after.MTU == 0 { // networkd would keep the old value
-			err = errors.Join(err, m.Run(ctx, "ip", "link", "set", "dev", card.Name, "mtu", strconv.Itoa(mtuDefault)))
+			mtuErr := m.Run(ctx, "ip", "link", "set", "dev", card.Name, "mtu", strconv.Itoa(mtuDefault))
+			err = errors.Join(err, mtuErr)
 		}
 		if before.Address != "" && after.Address == "" { // a node chooses its address when it starts
 			m.awaitCard(ctx, card.Name)

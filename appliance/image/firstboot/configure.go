@@ -47,7 +47,10 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 
 	network := m.networkSettings()
 	m.awaitCards(ctx, network)
-	asks := errors.Join(m.removeRoleConfigs(), m.writeRunFile(unsetPath, []byte(err.Error())), m.writeNetwork(network))
+	removeErr := m.removeRoleConfigs()
+	reasonErr := m.writeRunFile(unsetPath, []byte(err.Error()))
+	networkErr := m.writeNetwork(network)
+	asks := errors.Join(removeErr, reasonErr, networkErr)
 	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSettings) {
 		return nil, asks
 	}
@@ -132,7 +135,14 @@ func (m *Machine) Reopen(ctx context.Context) error {
 	if err := m.writeRunFile(unsetPath, []byte("the set-up is being repeated; a restart returns to the previous settings")); err != nil {
 		return err
 	}
-	return errors.Join(m.stopRoles(ctx, Roles...), m.removeRoleConfigs(), m.Run(ctx, "systemctl", "restart", "--no-block", WelcomeUnit))
+	if err := m.stopRoles(ctx, Roles...); err != nil {
+		return err
+	}
+	if err := m.removeRoleConfigs(); err != nil {
+		return err
+	}
+
+	return m.Run(ctx, "systemctl", "restart", "--no-block", WelcomeUnit)
 }
 
 // markConfigured ends a set-up whose settings are saved.
@@ -146,7 +156,8 @@ func (m *Machine) markConfigured() error {
 func (m *Machine) Start(ctx context.Context, roles []string) error {
 	err := m.Run(ctx, "networkctl", "reload")
 	for _, role := range roles {
-		err = errors.Join(err, m.Run(ctx, "systemctl", "start", "--no-block", service.Role(role).Unit()))
+		startErr := m.Run(ctx, "systemctl", "start", "--no-block", service.Role(role).Unit())
+		err = errors.Join(err, startErr)
 	}
 	return err
 }

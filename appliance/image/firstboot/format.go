@@ -3,7 +3,6 @@ package firstboot
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -47,7 +46,10 @@ func (m *Machine) format(ctx context.Context, dev string) error {
 // mark writes text at the given offset of a disk and syncs it.
 func mark(f *os.File, at int64, text string) error {
 	_, err := f.WriteAt([]byte(text), at)
-	return errors.Join(err, f.Sync())
+	if err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // isHalfFormatted reports whether the formatting of a disk was interrupted. It ignores a mark that

@@ -216,7 +216,8 @@ func (m *Machine) ownIdentityFiles(role string) error {
 	err := m.Own(dir)
 	for _, name := range []string{"web", "certs", "members"} {
 		if exists(dir, name) {
-			err = errors.Join(err, m.chownAll(filepath.Join(dir, name)))
+			ownErr := m.chownAll(filepath.Join(dir, name))
+			err = errors.Join(err, ownErr)
 		}
 	}
 	return err

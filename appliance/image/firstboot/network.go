@@ -264,7 +264,11 @@ func (m *Machine) writeNetwork(s *Settings) error {
 
 	for path, unit := range units {
 		if old, _ := os.ReadFile(path); string(old) != unit {
-			err = errors.Join(err, os.WriteFile(path, []byte(unit), 0o644), os.Chmod(path, 0o644)) // networkd is not root
+			writeErr := os.WriteFile(path, []byte(unit), 0o644)
+			if writeErr == nil {
+				writeErr = os.Chmod(path, 0o644) // networkd is not root
+			}
+			err = errors.Join(err, writeErr)
 		}
 	}
 

@@ -140,7 +140,8 @@ func (m *Machine) awaitRoles(ctx context.Context, verb string, roles ...string) 
 
 func (m *Machine) stopRoles(ctx context.Context, roles ...string) (err error) {
 	for _, role := range roles {
-		err = errors.Join(err, m.Run(ctx, "systemctl", "stop", service.Role(role).Unit()))
+		stopErr := m.Run(ctx, "systemctl", "stop", service.Role(role).Unit())
+		err = errors.Join(err, stopErr)
 	}
 	return err
 }

@@ -169,7 +169,8 @@ func (m *Machine) readMedium(ctx context.Context, dev string) (*Settings, error)
 	user, uerr := readSmall(filepath.Join(dir, "user-data"), bootFileBytesMax)
 	meta, merr := readSmall(filepath.Join(dir, "meta-data"), bootFileBytesMax)
 	backups, berr := readBackups(dir)
-	if err := errors.Join(uerr, merr, berr, m.Run(ctx, "umount", dir)); err != nil {
+	unmountErr := m.Run(ctx, "umount", dir)
+	if err := errors.Join(uerr, merr, berr, unmountErr); err != nil {
 		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSettings, dev, err)
 	}
 
@@ -229,7 +230,10 @@ func (m *Machine) saveSettings(s *Settings) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return errors.Join(durable.Replace(path, b), durable.SyncOSDir(m.data()))
+	if err := durable.Replace(path, b); err != nil {
+		return err
+	}
+	return durable.SyncOSDir(m.data())
 }
 
 // setAside renames invalid saved settings, replacing any that were set aside earlier.
@@ -250,9 +254,15 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	}
 
 	m.awaitCards(ctx, s)
-	err := errors.Join(os.MkdirAll(m.etc(""), 0o755), os.MkdirAll(m.data(), 0o755))
+	err := os.MkdirAll(m.etc(""), 0o755)
 	if err == nil {
-		err = errors.Join(m.writeNetwork(s), os.WriteFile(filepath.Join(m.Root, "etc/hostname"), []byte(name+"\n"), 0o644), m.Run(ctx, "hostname", name))
+		err = os.MkdirAll(m.data(), 0o755)
+	}
+	if err == nil {
+		networkErr := m.writeNetwork(s)
+		fileErr := os.WriteFile(filepath.Join(m.Root, "etc/hostname"), []byte(name+"\n"), 0o644)
+		hostnameErr := m.Run(ctx, "hostname", name)
+		err = errors.Join(networkErr, fileErr, hostnameErr)
 	}
 	if err != nil {
 		return err

@@ -96,7 +96,9 @@ type networkState struct {
 
 // restoreNetwork undoes a failed attempt. The client may be at the old or the new address.
 func (a *Activation) restoreNetwork(ctx context.Context) error {
-	return errors.Join(a.Machine.writeNetwork(&a.before.settings), a.resetCards(ctx, a.before.switched, a.before.temporary))
+	writeErr := a.Machine.writeNetwork(&a.before.settings)
+	resetErr := a.resetCards(ctx, a.before.switched, a.before.temporary)
+	return errors.Join(writeErr, resetErr)
 }
 
 // resetCards configures cards from scratch, and then adds temporary addresses. TCP connections
@@ -110,18 +112,21 @@ func (a *Activation) resetCards(ctx context.Context, names []string, temporary [
 	m := a.Machine
 	err := m.Run(ctx, "systemctl", "stop", networkd+".socket", networkd+".service")
 	for _, name := range names {
-		err = errors.Join(err, m.Run(ctx, "ip", "address", "flush", "dev", name, "scope", "global"))
+		flushErr := m.Run(ctx, "ip", "address", "flush", "dev", name, "scope", "global")
+		err = errors.Join(err, flushErr)
 	}
 
 	_ = m.Run(ctx, "systemctl", "reset-failed", networkd+".service") // several attempts could reach the unit's start limit
-	err = errors.Join(err, m.Run(ctx, "systemctl", "start", networkd+".service"))
+	startErr := m.Run(ctx, "systemctl", "start", networkd+".service")
+	err = errors.Join(err, startErr)
 	for _, name := range names {
 		m.awaitCard(ctx, name)
 	}
 
 	a.temporary = nil
 	for _, card := range temporary {
-		err = errors.Join(err, a.addAddress(ctx, card))
+		addErr := a.addAddress(ctx, card)
+		err = errors.Join(err, addErr)
 	}
 
 	return err

@@ -142,6 +142,7 @@ func (s *Service) recoverNode(ctx context.Context, in calls.With[api.SystemRecov
 		if err == nil {
 			err = m.Run(ctx, command...)
 		}
-		return errors.Join(err, m.Run(ctx, "systemctl", "start", node.Unit()))
+		startErr := m.Run(ctx, "systemctl", "start", node.Unit())
+		return errors.Join(err, startErr)
 	})
 }

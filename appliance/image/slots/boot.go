@@ -56,7 +56,12 @@ func (b *Boot) writable(ctx context.Context, do func() error) error {
 	if err := b.Run(ctx, "mount", "-o", "remount,rw", b.Dir); err != nil {
 		return err
 	}
-	return errors.Join(do(), durable.SyncOSDir(b.versionDir("")), b.Run(context.WithoutCancel(ctx), "mount", "-o", "remount,ro", b.Dir))
+
+	// A failed change may have written files too.
+	err := do()
+	syncErr := durable.SyncOSDir(b.versionDir(""))
+	remountErr := b.Run(context.WithoutCancel(ctx), "mount", "-o", "remount,ro", b.Dir)
+	return errors.Join(err, syncErr, remountErr)
 }
 
 // change reads boot.env, lets do modify it, and writes it back.

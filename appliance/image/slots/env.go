@@ -98,5 +98,8 @@ func (b *Boot) setEnv(e Env) error {
 		return err
 	}
 	_, err = f.WriteAt(p, 0)
-	return errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }

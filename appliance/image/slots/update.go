@@ -250,8 +250,11 @@ func write(path string, r io.Reader) error {
 		return err
 	}
 	_, err = io.Copy(f, r)
-	err = errors.Join(err, f.Sync())
-	return errors.Join(err, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
+	if err == nil {
+		err = f.Sync()
+	}
+	adviseErr := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+	return errors.Join(err, adviseErr, f.Close())
 }
 
 func verify(path string, want Part) error {

@@ -69,7 +69,11 @@ func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error
 	}
 
 	time.Sleep(deliveryTime)
-	return errors.Join(s.activation.Finish(ctx), m.Start(ctx, end.rolesToStart))
+
+	// The settings are saved, so the roles start even if the network is not reloaded.
+	finishErr := s.activation.Finish(ctx)
+	startErr := m.Start(ctx, end.rolesToStart)
+	return errors.Join(finishErr, startErr)
 }
 
 // port is an HTTP server whose listener can be closed and opened again while its connections stay.

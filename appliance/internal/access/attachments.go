@@ -224,7 +224,9 @@ func (t *Table) SaveAttachments() error {
 		return nil
 	}
 
-	err := errors.Join(a.saveIdle(record), a.file.Write(a.files, record))
+	idleErr := a.saveIdle(record)
+	writeErr := a.file.Write(a.files, record)
+	err := errors.Join(idleErr, writeErr)
 	if err != nil && !a.failed {
 		a.warn(fmt.Sprintf("the record of attached hosts cannot be written: %v. If the gateway restarts before that succeeds, "+
 			"a revert, restore or failback may overlook a disconnected host", err))

@@ -351,7 +351,13 @@ func (s *CloneManager) clonePlace(place string) (string, error) {
 	}
 
 	places, err := s.proc.Config.DiskAllowlist()
-	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if err := disk.CheckName(place); err != nil {
+		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+	if err := places.AllowPath(filepath.Clean(place)); err != nil {
 		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 

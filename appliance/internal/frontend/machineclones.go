@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -50,7 +49,11 @@ func (m machineClones) closeIfProtected(d *clone.Device) {
 		if g, _, _ := m.cluster.LatestOf(d.Group()); g.GetMachine().GetKind() == "" {
 			return
 		}
-		if err := cmp.Or(m.proc.Files.MkdirAll(filepath.Dir(marker)), m.proc.Files.Replace(marker, nil)); err != nil {
+		err := m.proc.Files.MkdirAll(filepath.Dir(marker))
+		if err == nil {
+			err = m.proc.Files.Replace(marker, nil)
+		}
+		if err != nil {
 			m.proc.Log.Warn("after a restart, this clone of a protected machine is open until the cluster answers", "clone", d.Name(), "err", err)
 		}
 	}

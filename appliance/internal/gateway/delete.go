@@ -190,7 +190,10 @@ func (gw *Gateway) eraseDirs(entry *group.Entry, more ...string) (text string, e
 
 	for _, path := range gone {
 		if err == nil {
-			err = errors.Join(gw.proc.Files.RemoveAll(path), unlessMissing(gw.proc.Files.FS().SyncDir(filepath.Dir(path))))
+			err = gw.proc.Files.RemoveAll(path)
+		}
+		if err == nil {
+			err = unlessMissing(gw.proc.Files.FS().SyncDir(filepath.Dir(path)))
 		}
 	}
 

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -15,7 +14,10 @@ import (
 func (gw *Gateway) eraseMainLocked(entry *group.Entry) error {
 	text, err := gw.eraseDirs(entry)
 	if err == nil {
-		err = errors.Join(migration.Forget(entry.Home), entry.Home.RemoveEmptyBranches())
+		err = migration.Forget(entry.Home)
+	}
+	if err == nil {
+		err = entry.Home.RemoveEmptyBranches()
 	}
 	if err == nil {
 		err = entry.Record.Change(func(f *group.Record) { *f = group.Record{Cluster: f.Cluster, Branches: f.Branches} })

@@ -200,5 +200,6 @@ func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name str
 	if err == nil {
 		err = seal()
 	}
-	return errors.Join(err, h.runPending(context.WithoutCancel(ctx), HookThaw, env))
+	thawErr := h.runPending(context.WithoutCancel(ctx), HookThaw, env)
+	return errors.Join(err, thawErr)
 }

@@ -79,10 +79,11 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	dir := filepath.Join(g.Proc.Config.Data, "access")
 	marker, missing := filepath.Join(dir, startEmptyName), access.Missing(dir)
 	if confirmed, _ := daemon.Exists(marker); missing && g.File.Get().HasAccessRules && !confirmed {
+		mkdirErr := g.Proc.Files.MkdirAll(dir)
 		return nil, errors.Join(api.WithAdvice(fmt.Errorf("the access rules in %s are missing", dir),
 			api.Step("the data of the volumes is not affected. Put back the directory, or restore it from a backup of the configuration. Otherwise run "+
 				"this command, start, and set the rules again at once, because until then every host may attach every volume", "touch "+shell.Word(marker))),
-			g.Proc.Files.MkdirAll(dir))
+			mkdirErr)
 	}
 
 	table, err := access.Open(g.Proc.Files, dir, g.reportRepair)

@@ -170,5 +170,7 @@ func (g *Group) adoptSettings(encoded []byte) error {
 		g.Shipper.SetSensitivity(file.Sensitivities())
 	}
 
-	return errors.Join(g.Settings.Apply(), g.ApplyWrites())
+	settingsErr := g.Settings.Apply()
+	writesErr := g.ApplyWrites()
+	return errors.Join(settingsErr, writesErr)
 }

@@ -111,7 +111,10 @@ func (d *differ) compare(ctx context.Context) error {
 	return pointdev.Changed(ctx, d.old, d.new, 0, size, func(r target.Range) error {
 		for next = max(next, r.Off-r.Off%int64(len(new))); next < min(r.End(), size); {
 			n := min(int64(len(new)), size-next)
-			if err := cmp.Or(ctx.Err(), d.window(next, old, new[:n])); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := d.window(next, old, new[:n]); err != nil {
 				return err
 			}
 			next += n

@@ -57,7 +57,11 @@ func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 	}
 
 	w.SetFirstCopy(firstCopy)
-	err = errors.Join(w.Close(), f.Sync(), f.Close())
+	err = w.Close()
+	if err == nil {
+		err = f.Sync()
+	}
+	err = errors.Join(err, f.Close())
 	c := w.Counts()
 	out.Bytes, out.Epochs, out.Runs, out.Columns, out.Dropped = c.Bytes, c.Epochs, c.Runs, c.Columns, c.Dropped
 	return out, err

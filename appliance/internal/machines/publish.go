@@ -61,7 +61,8 @@ func (p *publisher) publish(ctx context.Context) {
 	err := p.publishHost(ctx)
 	for _, g := range p.groups.Serving() {
 		if !errors.Is(err, rpc.ErrTooOld) && !errors.Is(err, api.ErrUnavailable) {
-			err = errors.Join(err, p.publishMachine(ctx, g))
+			machineErr := p.publishMachine(ctx, g)
+			err = errors.Join(err, machineErr)
 		}
 	}
 

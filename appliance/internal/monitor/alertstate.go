@@ -112,7 +112,8 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 		return api.Silence{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	if err := a.persist(); err != nil {
-		return api.Silence{}, errors.Join(fmt.Errorf("cannot save the silence: %w", err), a.endSilence(x.ID))
+		undoErr := a.endSilence(x.ID)
+		return api.Silence{}, errors.Join(fmt.Errorf("cannot save the silence: %w", err), undoErr)
 	}
 	return describeSilence(x), nil
 }

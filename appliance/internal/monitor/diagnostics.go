@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"context"
-	"errors"
 	"io"
 	"runtime"
 	"time"
@@ -102,20 +101,27 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 		return err
 	}
 
-	err = errors.Join(
-		add(support.JSON("version.json", map[string]string{
-			"version": s.version,
-			"go":      runtime.Version(),
-			"os":      runtime.GOOS,
-			"arch":    runtime.GOARCH,
-		})),
-		add(support.JSON("status.json", api.Filled(s.Status()))),
-		add(support.JSON("sessions.json", s.hosts.Sessions())),
-		add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))),
-		add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.proc.Config}))),
-		add(support.Goroutines()),
-	)
-	if err != nil {
+	if err := add(support.JSON("version.json", map[string]string{
+		"version": s.version,
+		"go":      runtime.Version(),
+		"os":      runtime.GOOS,
+		"arch":    runtime.GOARCH,
+	})); err != nil {
+		return err
+	}
+	if err := add(support.JSON("status.json", api.Filled(s.Status()))); err != nil {
+		return err
+	}
+	if err := add(support.JSON("sessions.json", s.hosts.Sessions())); err != nil {
+		return err
+	}
+	if err := add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))); err != nil {
+		return err
+	}
+	if err := add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.proc.Config}))); err != nil {
+		return err
+	}
+	if err := add(support.Goroutines()); err != nil {
 		return err
 	}
 

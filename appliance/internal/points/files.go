@@ -250,7 +250,10 @@ func openPath(ctx context.Context, d *guestVolume, path string, ignoreJournal bo
 
 	f, err := files.Find(ctx, path)
 	if f == nil {
-		return openedPath{}, cmp.Or(d.explain("get", path, err), notInPoint("file", path, d, files))
+		if err := d.explain("get", path, err); err != nil {
+			return openedPath{}, err
+		}
+		return openedPath{}, notInPoint("file", path, d, files)
 	}
 	if err = f.Check(); err == nil {
 		return openedPath{files: files, file: f}, nil

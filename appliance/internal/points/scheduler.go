@@ -233,12 +233,14 @@ func takeScheduled(ctx context.Context, g *group.Group, sch group.Schedule, now 
 			return 0, err
 		}
 
-		err = cmp.Or(err, changeSchedules(g, func(list []group.Schedule) []group.Schedule {
+		// The snapshot exists, so the schedule records it even after an error.
+		recordErr := changeSchedules(g, func(list []group.Schedule) []group.Schedule {
 			if i, found := indexOf(list, sch.Name); found {
 				list[i].Since, list[i].Last = now.UTC(), name
 			}
 			return list
-		}))
+		})
+		err = cmp.Or(err, recordErr)
 
 		sealed = err == nil
 		return end, err

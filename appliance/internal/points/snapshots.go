@@ -396,5 +396,8 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 
 	end := ident.Seq(p.GetPoint().GetEnd())
 	g.Event("info", "snapshot.named", fmt.Sprintf("point %d is now called %q; its name was %q", end, name, p.GetName()))
-	return cmp.Or(g.SetLifetime(name, end, life), g.SetLifetime(p.GetName(), end, group.Lifetime{}))
+	if err := g.SetLifetime(name, end, life); err != nil {
+		return err
+	}
+	return g.SetLifetime(p.GetName(), end, group.Lifetime{})
 }

@@ -172,7 +172,8 @@ func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) erro
 			c.Suspect = c.Suspect[1:]
 		}
 	})
-	return errors.Join(err, m.change(func(rec *record) { rec.forget("", "disk "+found.Disk+" had a change that was not tracked") }))
+	forgetErr := m.change(func(rec *record) { rec.forget("", "disk "+found.Disk+" had a change that was not tracked") })
+	return errors.Join(err, forgetErr)
 }
 
 // refuseChecks fails the requests that wait for a comparison.

@@ -1,7 +1,6 @@
 package protection
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -151,7 +150,9 @@ func (m *machine) finishRefillLocked() error {
 func (m *machine) syncRefilled(r *round) (err error) {
 	if m.path.LocalCopy() == intercept.Refilling {
 		for _, v := range r.volumes {
-			err = cmp.Or(err, v.SyncRefilled())
+			if err == nil {
+				err = v.SyncRefilled()
+			}
 		}
 	}
 	return err

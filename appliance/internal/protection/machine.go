@@ -267,7 +267,10 @@ func (m *machine) watch() {
 
 		m.changing.Lock()
 		m.expireLocked()
-		err := errors.Join(m.notePromotionLocked(), m.sealIfEmptyLocked(), m.finishRefillLocked())
+		promotionErr := m.notePromotionLocked()
+		sealErr := m.sealIfEmptyLocked()
+		refillErr := m.finishRefillLocked()
+		err := errors.Join(promotionErr, sealErr, refillErr)
 		m.changing.Unlock()
 
 		if err != nil {
@@ -358,7 +361,9 @@ func (m *machine) start(ctx context.Context, groups volumeNames, in api.Protecti
 	m.activate(r)
 	m.startWorkers()
 	m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started")
-	return errors.Join(m.setLocalCopyLocked(in), m.changeChecksLocked(func(c *checkRecord) { c.Period = in.CompareEvery }))
+	copyErr := m.setLocalCopyLocked(in)
+	periodErr := m.changeChecksLocked(func(c *checkRecord) { c.Period = in.CompareEvery })
+	return errors.Join(copyErr, periodErr)
 }
 
 func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Time) error {

@@ -121,7 +121,10 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	if done, err := m.rollBackMissingLocked(in.Disks); err != nil {
 		return api.Round{}, done, err
 	}
-	if err := cmp.Or(m.storeChecksLocked(), m.noteReturnedDisks(in.Disks)); err != nil {
+	if err := m.storeChecksLocked(); err != nil {
+		return api.Round{}, nil, err
+	}
+	if err := m.noteReturnedDisks(in.Disks); err != nil {
 		return api.Round{}, nil, err
 	}
 
@@ -238,25 +241,28 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	defer readBuffers.Put(buf)
 
 	for next, end := off, off+n; next < end && err == nil; {
-		err = cmp.Or(ctx.Err(), m.use(at, off, n, func(r *round, v *intercept.Volume) error {
-			if next = v.DataFrom(next, end); next == end {
-				return nil
-			}
-
-			next -= next % protect.ChunkBytes
-			for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
-				hash, damaged := m.chunkHash(v, chunk, next)
-				if at.Check && damaged {
-					m.mu.Lock()
-					r.damaged[chunkName{at.Disk, next}] = true
-					m.mu.Unlock()
+		err = ctx.Err()
+		if err == nil {
+			err = m.use(at, off, n, func(r *round, v *intercept.Volume) error {
+				if next = v.DataFrom(next, end); next == end {
+					return nil
 				}
-				out[(next-off)/protect.ChunkBytes] = hash
-				next += int64(len(chunk))
-			}
 
-			return nil
-		}))
+				next -= next % protect.ChunkBytes
+				for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
+					hash, damaged := m.chunkHash(v, chunk, next)
+					if at.Check && damaged {
+						m.mu.Lock()
+						r.damaged[chunkName{at.Disk, next}] = true
+						m.mu.Unlock()
+					}
+					out[(next-off)/protect.ChunkBytes] = hash
+					next += int64(len(chunk))
+				}
+
+				return nil
+			})
+		}
 	}
 
 	return out, err
@@ -453,7 +459,9 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 
 	sealed.End = uint64(end)
 	if in.Skipped {
-		return sealed, errors.Join(m.noteSkipped(&sealed, committed), m.settleUnverifiedLocked(r))
+		noteErr := m.noteSkipped(&sealed, committed)
+		settleErr := m.settleUnverifiedLocked(r)
+		return sealed, errors.Join(noteErr, settleErr)
 	}
 
 	var removed []string
@@ -469,7 +477,9 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	}
 
 	before := m.checks.Load()
-	if err := errors.Join(m.noteCheckedLocked(r, in.Checked), m.settleUnverifiedLocked(r)); err != nil { // the round is a point all the same
+	noteErr := m.noteCheckedLocked(r, in.Checked)
+	settleErr := m.settleUnverifiedLocked(r)
+	if err := errors.Join(noteErr, settleErr); err != nil { // the round is a point all the same
 		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "err", err)
 	}
 	if sealed.Compare == "" {

@@ -115,7 +115,10 @@ func repair(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.V
 		saved := &savedBlocks{fs: g.Proc.Files.FS(), path: intercept.RepairFile(g.Home.Dir(), v.ID(), stamp)}
 		defer saved.close()
 		for _, r := range found.Differ {
-			if err := errors.Join(ctx.Err(), v.Restore(target.Range{Off: r.Off, Len: r.Len}, saved.save)); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := v.Restore(target.Range{Off: r.Off, Len: r.Len}, saved.save); err != nil {
 				return err
 			}
 		}

@@ -81,7 +81,10 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	if err == nil && !st.IsDir() {
 		err = unix.ENOTDIR
 	}
-	if err = cmp.Or(err, unix.Access(c.Scratch, unix.R_OK|unix.W_OK|unix.X_OK)); err != nil {
+	if err == nil {
+		err = unix.Access(c.Scratch, unix.R_OK|unix.W_OK|unix.X_OK)
+	}
+	if err != nil {
 		return invalid("scratch", fmt.Errorf("the gateway cannot use the scratch directory %s: %w", c.Scratch, err))
 	}
 	return c, s.protections.CheckSettings(startOf(in))

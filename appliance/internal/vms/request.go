@@ -111,7 +111,10 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 		err = s.remember(d.UUID, machine)
 	}
 	if err == nil {
-		err = errors.Join(s.endGuard(ctx, machine, s.guards[machine].VM.UUID == d.UUID), s.endAdoption(machine))
+		err = s.endGuard(ctx, machine, s.guards[machine].VM.UUID == d.UUID)
+	}
+	if err == nil {
+		err = s.endAdoption(machine)
 	}
 	if err == nil && in.Standby != nil {
 		return s.protections.SetProtectionStandby(machine, *in.Standby)

@@ -24,7 +24,8 @@ func (s *Service) StartReturned(ctx context.Context, c vm.Config, disks map[stri
 	since, track, unknown := vm.ExpectStart(ctx, c, disks)
 	return power.Domain{Libvirt: c.Libvirt, UUID: c.UUID}.StartAfter(ctx, func(ctx context.Context) {
 		s.returned.Store(c.UUID, returnedVM{c.Owner, since, states})
-		if err := errors.Join(unknown, track(ctx)); err != nil {
+		trackErr := track(ctx)
+		if err := errors.Join(unknown, trackErr); err != nil {
 			s.proc.Log.Info("the first round after a failback may read whole disks", "uuid", c.UUID, "err", err)
 		}
 	})

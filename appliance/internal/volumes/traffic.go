@@ -126,7 +126,8 @@ func (s *Service) saveTraffic() {
 	s.sampleAll()
 	err := s.proc.Files.ReplaceJSON(s.statisticsPath(activityFile), s.activity.day())
 	if hours := s.traffic.takeUnsaved(s.proc.Clock.Now()); hours != nil {
-		err = errors.Join(err, s.proc.Files.ReplaceJSON(s.statisticsPath(trafficFile), hours))
+		saveErr := s.proc.Files.ReplaceJSON(s.statisticsPath(trafficFile), hours)
+		err = errors.Join(err, saveErr)
 	}
 	if err != nil {
 		s.proc.Log.Warn("cannot save the traffic statistics", "err", err)

@@ -87,7 +87,10 @@ func writeFile(path string, mode os.FileMode, content []byte) error {
 	}
 	return durable.ReplaceWith(path, mode, func(w io.Writer) error {
 		_, err := w.Write(content)
-		return cmp.Or(err, w.(*os.File).Chmod(mode))
+		if err != nil {
+			return err
+		}
+		return w.(*os.File).Chmod(mode)
 	})
 }
 

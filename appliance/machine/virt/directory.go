@@ -1,7 +1,6 @@
 package virt
 
 import (
-	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -18,5 +17,15 @@ func CreateDirectory(dir string) error {
 		return nil
 	}
 	parent := filepath.Dir(dir)
-	return cmp.Or(CreateDirectory(parent), os.MkdirAll(dir, mode), os.Chmod(dir, mode), durable.SyncOSDir(parent))
+	if err := CreateDirectory(parent); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, mode); err != nil {
+		return err
+	}
+	if err := os.Chmod(dir, mode); err != nil {
+		return err
+	}
+
+	return durable.SyncOSDir(parent)
 }

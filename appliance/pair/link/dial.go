@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -116,7 +115,10 @@ func open(ctx context.Context, key Key, address string, introduce func(c *tls.Co
 
 // handshake completes the TLS handshake, and leaves a deadline on the connection for the preface.
 func handshake(c conn) (peer ID, err error) {
-	if err := errors.Join(c.SetDeadline(time.Now().Add(handshakeTimeout)), c.Handshake()); err != nil {
+	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return peer, err
+	}
+	if err := c.Handshake(); err != nil {
 		return peer, err
 	}
 	return peerID(c.Conn)

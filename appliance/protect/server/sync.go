@@ -35,7 +35,8 @@ func (s *source) syncAll(ctx context.Context) error {
 
 	inv, err := inspect(s.host)
 	for _, mount := range inv.writableMounts(s.disks) {
-		err = errors.Join(err, freeze.Sync(mount))
+		syncErr := freeze.Sync(mount)
+		err = errors.Join(err, syncErr)
 	}
 
 	return err

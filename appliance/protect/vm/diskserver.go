@@ -84,7 +84,10 @@ func ServeDisk(ctx context.Context, c Config, s Storage, access Access, size int
 			return err
 		}
 		disk, err := s.serverElement(access)
-		if err = cmp.Or(err, inheritSecurity(l, c.UUID, domain)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := inheritSecurity(l, c.UUID, domain); err != nil {
 			return err
 		}
 		domain.Find("devices").Add(disk)

@@ -55,7 +55,8 @@ func endOwnServers(ctx context.Context, c Config) error {
 		servers, err := diskServers(l, diskServerPrefix+c.UUID)
 		for _, d := range servers {
 			if strings.Contains(d.Name, string(forOneRound)) {
-				err = errors.Join(err, l.DomainDestroy(d))
+				destroyErr := l.DomainDestroy(d)
+				err = errors.Join(err, destroyErr)
 			}
 		}
 		return err

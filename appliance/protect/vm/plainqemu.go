@@ -103,14 +103,22 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 		}
 	)
 
-	err := cmp.Or(
-		q.monitor(ctx, "query-status", nil, &status),
-		q.monitor(ctx, "query-uuid", nil, &id),
-		q.monitor(ctx, "query-cpus-fast", nil, &cpus),
-		q.monitor(ctx, "query-memory-size-summary", nil, &memory),
-		q.property(ctx, "/machine", "type", &board),
-		q.monitor(ctx, "query-block", nil, &devices))
-	if err != nil {
+	if err := q.monitor(ctx, "query-status", nil, &status); err != nil {
+		return inventory{}, err
+	}
+	if err := q.monitor(ctx, "query-uuid", nil, &id); err != nil {
+		return inventory{}, err
+	}
+	if err := q.monitor(ctx, "query-cpus-fast", nil, &cpus); err != nil {
+		return inventory{}, err
+	}
+	if err := q.monitor(ctx, "query-memory-size-summary", nil, &memory); err != nil {
+		return inventory{}, err
+	}
+	if err := q.property(ctx, "/machine", "type", &board); err != nil {
+		return inventory{}, err
+	}
+	if err := q.monitor(ctx, "query-block", nil, &devices); err != nil {
 		return inventory{}, err
 	}
 

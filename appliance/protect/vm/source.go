@@ -108,10 +108,12 @@ func (s *Source) inspect(ctx context.Context) (inventory, error) {
 func (s *Source) locate(ctx context.Context) (inventory, error) {
 	inv, err := s.inspect(ctx)
 	if errors.Is(err, errMigrated) {
-		return inv, errors.Join(err, s.update(func(st *state) { st.Seen = seenMigrated }))
+		recordErr := s.update(func(st *state) { st.Seen = seenMigrated })
+		return inv, errors.Join(err, recordErr)
 	}
 	if errors.Is(err, errBusy) {
-		return inv, errors.Join(err, s.recordLeaving())
+		recordErr := s.recordLeaving()
+		return inv, errors.Join(err, recordErr)
 	}
 
 	if errors.Is(err, protect.ErrParked) {

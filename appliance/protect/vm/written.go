@@ -85,7 +85,9 @@ func (s *Source) NoteWritten(ctx context.Context, since map[string]string, disks
 	}
 
 	s.restored.Store(&all)
-	return errors.Join(unknown, s.starts.expect(images), s.storeBaselines(all))
+	expectErr := s.starts.expect(images)
+	storeErr := s.storeBaselines(all)
+	return errors.Join(unknown, expectErr, storeErr)
 }
 
 // wholeChunks rounds ranges outwards.

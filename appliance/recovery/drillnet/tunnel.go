@@ -55,7 +55,10 @@ func reserve(address netip.AddrPort) (*net.UDPConn, error) {
 	if err == nil {
 		var optionErr error
 		err = raw.Control(func(fd uintptr) {
-			optionErr = errors.Join(syscall.Connect(int(fd), self), syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1))
+			optionErr = syscall.Connect(int(fd), self)
+			if optionErr == nil {
+				optionErr = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+			}
 		})
 		err = errors.Join(err, optionErr)
 	}

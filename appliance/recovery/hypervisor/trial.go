@@ -70,7 +70,11 @@ func (h *Hypervisor) TryFiles(ctx context.Context, offer Host, dir string, kinds
 		f, err := os.CreateTemp(dir, trialName)
 		if err == nil {
 			defer os.Remove(f.Name())
-			err = errors.Join(f.Truncate(trialUnit+kind.Remainder), f.Chmod(kind.Mode), f.Close())
+			err = f.Truncate(trialUnit + kind.Remainder)
+			if err == nil {
+				err = f.Chmod(kind.Mode)
+			}
+			err = errors.Join(err, f.Close())
 		}
 
 		if err != nil {

@@ -115,7 +115,10 @@ func Overwrite(ctx context.Context, c Client, group, point string, disks []*Disk
 
 	for _, step := range []func(*Disk) error{(*Disk).eraseEdges, copyContent, (*Disk).writeEdges} {
 		for _, d := range disks {
-			if err := cmp.Or(step(d), d.file.Datasync()); err != nil {
+			if err := step(d); err != nil {
+				return 0, nil, fmt.Errorf("restoring %s: %w", d.path, err)
+			}
+			if err := d.file.Datasync(); err != nil {
 				return 0, nil, fmt.Errorf("restoring %s: %w", d.path, err)
 			}
 		}

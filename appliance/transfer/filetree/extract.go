@@ -220,7 +220,8 @@ func (x *extractor) createFile(dir *os.File, name string, e *Entry) error {
 		err = f.Sync()
 	}
 	if err = cmp.Or(err, f.Close()); err != nil {
-		return errors.Join(err, unix.Unlinkat(int(dir.Fd()), name, 0))
+		removeErr := unix.Unlinkat(int(dir.Fd()), name, 0)
+		return errors.Join(err, removeErr)
 	}
 
 	x.result.Bytes += e.dataBytes()

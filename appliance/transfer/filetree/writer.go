@@ -2,7 +2,6 @@ package filetree
 
 import (
 	"bufio"
-	"cmp"
 	"fmt"
 	"io"
 	"path"
@@ -110,7 +109,10 @@ func (w *Writer) Close() error {
 	}
 
 	_, err := w.out.Write(make([]byte, 2*blockBytes))
-	return cmp.Or(err, w.out.Flush())
+	if err != nil {
+		return err
+	}
+	return w.out.Flush()
 }
 
 // text is Content in memory.

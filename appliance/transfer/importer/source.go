@@ -242,7 +242,10 @@ func (s section) readEnds() (head, tail []byte, err error) {
 	}
 	defer r.Close()
 	head, tail = make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
-	if err := errors.Join(readAvailable(r, head, 0), readAvailable(r, tail, max(0, r.Size()-diskimage.Sector))); err != nil {
+	if err := readAvailable(r, head, 0); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrSource, err)
+	}
+	if err := readAvailable(r, tail, max(0, r.Size()-diskimage.Sector)); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrSource, err)
 	}
 	return head, tail, nil

@@ -100,7 +100,9 @@ func (w *writer) each(do func(*os.File) error) error {
 	if w.unpacked == nil {
 		return do(w.leaves)
 	}
-	return errors.Join(do(w.leaves), do(w.unpacked))
+	leavesErr := do(w.leaves)
+	unpackedErr := do(w.unpacked)
+	return errors.Join(leavesErr, unpackedErr)
 }
 
 // matches returns the indexes of the leaves that d has at their blocks. An unreadable part of its

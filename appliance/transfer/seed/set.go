@@ -113,7 +113,14 @@ func (d *seed) path(name string) string { return filepath.Join(d.dir, name) }
 func (d *seed) load() error {
 	_, noLeaves := os.Stat(d.path(leavesFile))
 	b, err := os.ReadFile(d.path(recordFile))
-	return cmp.Or(err, noLeaves, json.Unmarshal(b, &d.record))
+	if err != nil {
+		return err
+	}
+	if noLeaves != nil {
+		return noLeaves
+	}
+
+	return json.Unmarshal(b, &d.record)
 }
 
 func (d *seed) save() error { return durable.ReplaceJSON(d.path(recordFile), d.record) }
@@ -204,7 +211,8 @@ func (s *Set) Close() (err error) {
 	defer s.mu.Unlock()
 	for _, d := range s.seeds {
 		if d.image.close(); d.unsaved {
-			err = errors.Join(err, d.save())
+			saveErr := d.save()
+			err = errors.Join(err, saveErr)
 		}
 	}
 	return err

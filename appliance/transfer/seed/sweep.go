@@ -62,7 +62,9 @@ func (s *Set) Sweep(volumes []Volume) (err error) {
 			continue
 		}
 		if d.image.closeIfIdle(idleTime); d.unsaved {
-			err, d.unsaved = errors.Join(err, d.save()), false
+			saveErr := d.save()
+			err = errors.Join(err, saveErr)
+			d.unsaved = false
 		}
 	}
 

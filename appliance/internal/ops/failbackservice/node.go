@@ -293,7 +293,8 @@ func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 
 	for _, gateway := range others {
 		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() && gateway != n.homeOf(g) {
-			err = errors.Join(err, n.grant(ctx, o.Group, gateway, false))
+			revokeErr := n.grant(ctx, o.Group, gateway, false)
+			err = errors.Join(err, revokeErr)
 		}
 	}
 

@@ -257,7 +257,11 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 		if errs[0] == nil {
 			errs = f.missingDisks(true)
 		}
-		if err := cmp.Or(s.checkIdle(f), f.allowed()); err != nil && !in.DryRun {
+		err := s.checkIdle(f)
+		if err == nil {
+			err = f.allowed()
+		}
+		if err != nil && !in.DryRun {
 			errs = []error{err}
 		}
 		if err := f.checkOneCopy(); err != nil {

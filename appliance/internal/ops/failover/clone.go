@@ -236,10 +236,13 @@ func (f *failover) checkUnrecordedDisks() error {
 
 	if live != nil {
 		rec, err := f.site.released(f.group)
-		if len(rec.Disks) == 0 && slices.ContainsFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return !f.site.isStandby(d) }) {
-			return cmp.Or(err, f.secondCopy(live))
+		if err != nil {
+			return err
 		}
-		return err
+		if len(rec.Disks) == 0 && slices.ContainsFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return !f.site.isStandby(d) }) {
+			return f.secondCopy(live)
+		}
+		return nil
 	}
 
 	earlier, err := readRecord[cloneRecord](f.site.recordDir(f.group), cloneFile)

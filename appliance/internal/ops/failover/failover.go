@@ -455,7 +455,8 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 
 	err := f.cluster.DetachDisk(ctx, d)
 	if errors.Is(err, rpc.ErrInUse) {
-		return errors.Join(err, f.save(before))
+		saveErr := f.save(before)
+		return errors.Join(err, saveErr)
 	}
 	return err
 }

@@ -246,7 +246,15 @@ func extendFile(path string, size int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Truncate(size), f.Sync(), f.Close(), vfs.OS{}.SyncDir(filepath.Dir(path)))
+	err = f.Truncate(size)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+
+	return vfs.OS{}.SyncDir(filepath.Dir(path))
 }
 
 // assign records the gateway and its disks in the group's live place, and lets it take the group.

@@ -98,7 +98,8 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 		return api.Advise(err, "remove the cause, and repeat the move of the plan")
 	}
 	if err != nil && started {
-		err = errors.Join(err, x.abort(context.WithoutCancel(ctx)))
+		abortErr := x.abort(context.WithoutCancel(ctx))
+		err = errors.Join(err, abortErr)
 	}
 	return err
 }

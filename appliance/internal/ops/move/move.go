@@ -90,7 +90,10 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	m.from.Event("info", "volume.left", fmt.Sprintf("volume %s has moved to group %s; its points stay", m.name, m.to.Name))
 	m.to.Event("info", "volume.moved", fmt.Sprintf("volume %s was moved here from group %s; its writes were held for %d ms", m.name, m.from.Name, moved.Held.Milliseconds()))
 
-	if err := cmp.Or(m.arrived(), m.finish(ctx)); err != nil {
+	// The volume has moved, so the move must finish even if its settings cannot be applied.
+	settingsErr := m.arrived()
+	finishErr := m.finish(ctx)
+	if err := cmp.Or(settingsErr, finishErr); err != nil {
 		return fmt.Errorf("volume %s is in group %s, and the rest of its move finishes in the background: %w", m.name, m.to.Name, err)
 	}
 	return nil

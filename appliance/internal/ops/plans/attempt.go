@@ -251,7 +251,9 @@ func (a *attempt) tryGroups(ctx context.Context) error {
 		case len(ids) == 1:
 			a.obstacle = cmp.Or(a.obstacle, block(machineOf(a.run, ids[0]), err))
 		default:
-			return cmp.Or(try(ids[:len(ids)/2]), try(ids[len(ids)/2:]))
+			firstErr := try(ids[:len(ids)/2])
+			secondErr := try(ids[len(ids)/2:])
+			return cmp.Or(firstErr, secondErr)
 		}
 
 		return nil

@@ -89,7 +89,10 @@ func ResumeFailback(g *group.Group) error {
 		return nil
 	}
 	if g.Diverged.Get() == nil { // an operator has made another decision
-		return errors.Join(g.Record.Change(func(f *group.Record) { f.Failback = nil }), g.Proc.Files.RemoveAll(g.Home.RestoringDir()))
+		if err := g.Record.Change(func(f *group.Record) { f.Failback = nil }); err != nil {
+			return err
+		}
+		return g.Proc.Files.RemoveAll(g.Home.RestoringDir())
 	}
 	if g.Shipper == nil { // replication may be on again at the next start
 		return nil

@@ -252,7 +252,8 @@ func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UU
 		f.restore.AcceptLoss(lossAccepted)
 		filled, err := f.restore.Finish(ctx, holder)
 		if err != nil {
-			return errors.Join(err, prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}))
+			resetErr := prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{})
+			return errors.Join(err, resetErr)
 		}
 
 		reportLoss(g.Home, filled)

@@ -1,7 +1,6 @@
 package restoregroup
 
 import (
-	"cmp"
 	"encoding/binary"
 	"io"
 
@@ -67,7 +66,10 @@ func (o overlay) writeTo(f io.WriterAt) error {
 			if err == nil && !leaf.IsZero(data) {
 				_, err = f.WriteAt(data, end)
 			}
-			if err := cmp.Or(err, link(table+next%perTable/cluster*8)); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := link(table + next%perTable/cluster*8); err != nil {
 				return err
 			}
 		}

@@ -114,7 +114,10 @@ func sleepTime() (int64, error) {
 	least := int64(math.MaxInt64)
 	for range 3 {
 		var awake, total unix.Timespec
-		if err := errors.Join(unix.ClockGettime(unix.CLOCK_MONOTONIC, &awake), unix.ClockGettime(unix.CLOCK_BOOTTIME, &total)); err != nil {
+		if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &awake); err != nil {
+			return 0, err
+		}
+		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &total); err != nil {
 			return 0, err
 		}
 		least = min(least, total.Nano()-awake.Nano())

@@ -159,7 +159,11 @@ func (t *Tracker) Pin(dir string) error {
 	}
 
 	for i := range programs {
-		if err := errors.Join(t.programs[i].Pin(programPin(dir, i)), t.links[i].Pin(linkPin(dir, i))); err != nil {
+		err := t.programs[i].Pin(programPin(dir, i))
+		if err == nil {
+			err = t.links[i].Pin(linkPin(dir, i))
+		}
+		if err != nil {
 			return fmt.Errorf("pinning the tracking programs in %s: %w", dir, err)
 		}
 	}

@@ -2,7 +2,6 @@ package analyze
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -188,7 +187,10 @@ func TrainCommand() *cobra.Command {
 			if asJSON {
 				return output.Print(c, true, e, nil)
 			}
-			return errors.Join(e.Print(c.OutOrStdout()), printWritten(c, out))
+			if err := e.Print(c.OutOrStdout()); err != nil {
+				return err
+			}
+			return printWritten(c, out)
 		},
 	}
 

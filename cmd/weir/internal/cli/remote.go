@@ -152,7 +152,8 @@ func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*out
 	if err != nil && (r.JSON || !partial.Is(err) || reflect.ValueOf(v).IsZero()) {
 		return err
 	}
-	return cmp.Or(err, r.Print(c, v, show))
+	printErr := r.Print(c, v, show)
+	return cmp.Or(err, printErr)
 }
 
 // Print prints v as JSON if --json is set, and otherwise runs show.

@@ -39,7 +39,11 @@ func BackupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := errors.Join(backup.Save(f, data, "", time.Now()), f.Sync(), f.Close()); err != nil {
+			err = backup.Save(f, data, "", time.Now())
+			if err == nil {
+				err = f.Sync()
+			}
+			if err := errors.Join(err, f.Close()); err != nil {
 				return errors.Join(err, os.Remove(args[0]))
 			}
 			return nil

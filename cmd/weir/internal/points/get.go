@@ -152,7 +152,10 @@ func (g *getFlags) save(c *cobra.Command, archive io.Reader, out string) (filetr
 	}
 
 	result, err := filetree.Copy(f, archive)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		err = errors.Join(err, os.Remove(out))
 	}
 	return result, err

@@ -77,7 +77,8 @@ func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate)
 		if v.ID == "" {
 			return err
 		}
-		return errors.Join(err, r.Print(c, v, func(p *output.Printer) { showProtected(p, v) }))
+		printErr := r.Print(c, v, func(p *output.Printer) { showProtected(p, v) })
+		return errors.Join(err, printErr)
 	})
 }
 

@@ -78,7 +78,8 @@ func Cutover(ctx context.Context, sys System, store Store, m *Migration, report 
 		}
 	}
 
-	return errors.Join(err, store.Save(m))
+	saveErr := store.Save(m)
+	return errors.Join(err, saveErr)
 }
 
 type cutover struct {
@@ -134,7 +135,8 @@ func (c *cutover) step(ctx context.Context, s Step) error {
 
 	c.m.Steps = append(c.m.without(s), r)
 	c.m.Downtime = c.downtime()
-	return errors.Join(err, c.store.Save(c.m))
+	saveErr := c.store.Save(c.m)
+	return errors.Join(err, saveErr)
 }
 
 // without returns the records of all steps except s.

@@ -160,7 +160,8 @@ func (r *Reverter) beginSpan(ctx context.Context, q Request, items []item, span 
 	}
 	if err != nil {
 		for _, name := range made {
-			err = errors.Join(err, r.opt.Group.DeleteVolume(name))
+			deleteErr := r.opt.Group.DeleteVolume(name)
+			err = errors.Join(err, deleteErr)
 		}
 	}
 	return span, err
