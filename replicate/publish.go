@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +45,10 @@ func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger interce
 	h.packing, h.accept = k, func() {}
 	s.stages.Begin(0, 0, s.opt.Carried)
 	for _, p := range copier.Packs() {
-		c.Packs, k.err = append(c.Packs, p.Ref), cmp.Or(k.err, k.out.put(p))
+		c.Packs = append(c.Packs, p.Ref)
+		if k.err == nil {
+			k.err = k.out.put(p)
+		}
 	}
 
 	close(k.done)

@@ -230,9 +230,15 @@ func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, wr
 	finder := signature.NewFinder(moved, signature.Seed(rpc.FromPoint(o.remote.point)))
 	buf := make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
 	err := eachRun(written, func(first int64, n int) error {
-		err := cmp.Or(o.remote.ctx.Err(), o.new.ReadAt(buf[:n*leaf.BlockSize], first*leaf.BlockSize))
+		if err := o.remote.ctx.Err(); err != nil {
+			return err
+		}
+		if err := o.new.ReadAt(buf[:n*leaf.BlockSize], first*leaf.BlockSize); err != nil {
+			return err
+		}
+
 		finder.Search(buf[:n*leaf.BlockSize], first*leaf.BlockSize)
-		return err
+		return nil
 	})
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package target
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"syscall"
@@ -46,7 +45,13 @@ func WatchPeer(conn net.Conn, limit time.Duration) error {
 	err = raw.Control(func(fd uintptr) {
 		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
 	})
-	if err = errors.Join(err, set, c.SetKeepAliveConfig(alive)); err != nil {
+	if err != nil {
+		return fmt.Errorf("watch peer: %w", err)
+	}
+	if set != nil {
+		return fmt.Errorf("watch peer: %w", set)
+	}
+	if err := c.SetKeepAliveConfig(alive); err != nil {
 		return fmt.Errorf("watch peer: %w", err)
 	}
 	return nil

@@ -124,7 +124,10 @@ func blocksIn(in ranges.Set, ino *fs.Inode) ranges.Set {
 // time, so that a directory is not read again for each of its entries.
 func (s *search) paths(ctx context.Context) error {
 	for _, ino := range s.inodes {
-		if err := cmp.Or(ctx.Err(), s.readDir(ino)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := s.readDir(ino); err != nil {
 			return err
 		}
 	}
@@ -132,7 +135,10 @@ func (s *search) paths(ctx context.Context) error {
 	for len(s.unnamed) > 0 {
 		nameless := slices.Sorted(maps.Keys(s.unnamed))
 		for _, number := range nameless {
-			if err := cmp.Or(ctx.Err(), s.findDir(ctx, s.inodes[number])); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := s.findDir(ctx, s.inodes[number]); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math/bits"
 
@@ -58,7 +57,10 @@ func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 // of the new one, so that it never matches.
 func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) error {
 	before := make([]leaf.Leaf, len(w.new)/blockSize)
-	if err := cmp.Or(readView(c.New, w.new, c.Volume, w.off), v.Leaves(before, w.off/blockSize)); err != nil {
+	if err := readView(c.New, w.new, c.Volume, w.off); err != nil {
+		return err
+	}
+	if err := v.Leaves(before, w.off/blockSize); err != nil {
 		return err
 	}
 

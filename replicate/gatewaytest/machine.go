@@ -2,7 +2,6 @@ package gatewaytest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -89,7 +88,12 @@ func (m *Machine) Update(disk []byte, off, end int) {
 
 // Stage commits the writes of the open round as a staged part.
 func (m *Machine) Stage() {
-	testenv.Eventually(m.t, "the part is staged", func() error { return errors.Join(m.group.StageRound(), m.committed()) })
+	testenv.Eventually(m.t, "the part is staged", func() error {
+		if err := m.group.StageRound(); err != nil {
+			return err
+		}
+		return m.committed()
+	})
 	if !m.group.Ledger().Staged() {
 		m.t.Fatal("the part was not staged")
 	}

@@ -239,7 +239,8 @@ func (s *Server) SaveReservations() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, u := range s.mu.units {
-		err = errors.Join(err, u.unit.SaveReservations())
+		saveErr := u.unit.SaveReservations()
+		err = errors.Join(err, saveErr)
 	}
 	return err
 }

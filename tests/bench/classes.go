@@ -58,14 +58,20 @@ func (u classUse) build(ctx context.Context, root, path string) error {
 	replaced := map[string]string{}
 	if u.file != "" {
 		b, err := u.source(root)
-		if err := errors.Join(err, os.WriteFile(path+".go", b, 0o600)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(path+".go", b, 0o600); err != nil {
 			return err
 		}
 		replaced[filepath.Join(root, u.file)] = path + ".go"
 	}
 
 	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
-	if err := errors.Join(err, os.WriteFile(path+".json", overlay, 0o600)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(path+".json", overlay, 0o600); err != nil {
 		return err
 	}
 

@@ -158,7 +158,12 @@ func (s *failbackSites) failOver(size int64) {
 	image, disk := filepath.Join(s.dir, "image.raw"), filepath.Join(s.dir, "disk.raw")
 	addr, _, err := freePort()
 	_, s.err = harness.Run(s.ctx, s.binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
-	s.do(func() error { return cmp.Or(err, writeNumberedBlocks(image, size)) })
+	s.do(func() error {
+		if err != nil {
+			return err
+		}
+		return writeNumberedBlocks(image, size)
+	})
 	s.start("p1", "provider", "--listen", addr, "--bootstrap")
 
 	for _, name := range []string{"gw1", "gw2"} {

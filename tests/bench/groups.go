@@ -66,7 +66,10 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 		own := filepath.Join(certs, role)
 		if role == "gateway" { // a pair needs its certificate in the data directory
 			own = filepath.Join(data, "certs")
-			if err := errors.Join(os.Mkdir(data, 0o700), os.Rename(filepath.Join(certs, role), own)); err != nil {
+			if err := os.Mkdir(data, 0o700); err != nil {
+				return nil, err
+			}
+			if err := os.Rename(filepath.Join(certs, role), own); err != nil {
 				return nil, err
 			}
 		}

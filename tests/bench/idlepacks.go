@@ -26,7 +26,10 @@ func measureIdlePacks(ctx context.Context, o options) (table string, err error) 
 	err = withTwoSites(ctx, o, nil, flags, func(empty *twoSites) error {
 		return withTwoSites(ctx, o, nil, flags, func(full *twoSites) (err error) {
 			dir := filepath.Join(full.node.Data, "provider", "replica")
-			if err := cmp.Or(full.node.Stop(), addSimulatedPacks(dir)); err != nil {
+			if err := full.node.Stop(); err != nil {
+				return err
+			}
+			if err := addSimulatedPacks(dir); err != nil {
 				return err
 			}
 

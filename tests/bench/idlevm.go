@@ -22,7 +22,10 @@ const (
 func measureIdleVM(ctx context.Context, o options) (string, error) {
 	var added []idleCost
 	err := withVMBench(o, func(b *vmBench) error {
-		if err := cmp.Or(b.mount(ctx, b.path("data.img"), "8G"), os.Mkdir(b.path("mnt/standby"), 0o700)); err != nil {
+		if err := b.mount(ctx, b.path("data.img"), "8G"); err != nil {
+			return err
+		}
+		if err := os.Mkdir(b.path("mnt/standby"), 0o700); err != nil {
 			return err
 		}
 		o.tempDir = b.path("mnt")

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -99,13 +98,15 @@ func patchSize(ctx context.Context, old, changes string) (float64, error) {
 // disk cannot stay exported, because a round needs QEMU's only NBD server.
 func (b *vmBench) writeToVM(ctx context.Context, vm string, m *imageChange) (err error) {
 	place := client.Place{Network: "unix", Address: b.path("nbd"), Export: "disk"}
-	err = cmp.Or(b.monitor(ctx, vm, "nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": place.Address}}}),
-		b.monitor(ctx, vm, "block-export-add", qmp.Args{
+	err = b.monitor(ctx, vm, "nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": place.Address}}})
+	if err == nil {
+		err = b.monitor(ctx, vm, "block-export-add", qmp.Args{
 			"type":      "nbd",
 			"id":        "host",
 			"node-name": "disk",
 			"writable":  true,
-		}))
+		})
+	}
 	if err != nil {
 		return err
 	}

@@ -81,14 +81,23 @@ func (w linkWorkload) run(ctx context.Context, o options, release string, varian
 		}
 
 		image := &imageChange{path: b.path("fs.img"), blocks: map[int64][]byte{}}
-		if err := cmp.Or(image.read(), image.appendTo(b.path("old")), c.protect(ctx, b, image, w.flags)); err != nil {
+		if err := image.read(); err != nil {
+			return err
+		}
+		if err := image.appendTo(b.path("old")); err != nil {
+			return err
+		}
+		if err := c.protect(ctx, b, image, w.flags); err != nil {
 			return err
 		}
 
 		steps, err := load.Steps(ctx)
 		for _, step := range steps {
 			if err == nil && w.steps(step) {
-				err = cmp.Or(load.Run(ctx, step), c.step(ctx, b, image))
+				err = load.Run(ctx, step)
+				if err == nil {
+					err = c.step(ctx, b, image)
+				}
 			}
 		}
 
@@ -109,7 +118,10 @@ func (w linkWorkload) run(ctx context.Context, o options, release string, varian
 // prepareWorkload prepares the workload on a file system in the file fs.img.
 func (b *vmBench) prepareWorkload(ctx context.Context, open newWorkload) (*wire.Workload, error) {
 	root, err := harness.Root()
-	if err := cmp.Or(err, b.mount(ctx, b.path("fs.img"), wireSize)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := b.mount(ctx, b.path("fs.img"), wireSize); err != nil {
 		return nil, err
 	}
 
@@ -154,18 +166,25 @@ func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, 
 
 // step adds the costs of the changes since the last step.
 func (c *linkCost) step(ctx context.Context, b *vmBench, image *imageChange) error {
-	if err := cmp.Or(image.read(), image.appendTo(b.path("changes"))); err != nil {
+	if err := image.read(); err != nil {
+		return err
+	}
+	if err := image.appendTo(b.path("changes")); err != nil {
 		return err
 	}
 
 	blocks, err := image.compressed(ctx)
 	c.changed, c.blocks = c.changed+image.bytes(), c.blocks+blocks
 	for vm := range c.disks() {
-		err = cmp.Or(err, b.writeToVM(ctx, vm, image))
+		if err == nil {
+			err = b.writeToVM(ctx, vm, image)
+		}
 	}
 
 	for _, p := range c.protections() {
-		err = cmp.Or(err, p.round(ctx))
+		if err == nil {
+			err = p.round(ctx)
+		}
 	}
 
 	return err

@@ -303,7 +303,10 @@ func measurePairResync(ctx context.Context, o options, network *harness.Network)
 // restartSecondary stops the secondary, writes n bytes in random blocks of 4 KiB, and starts it
 // again.
 func (s *pairSite) restartSecondary(ctx context.Context, n int64) error {
-	if err := errors.Join(s.secondary.Stop(), s.await(ctx, api.PairAlone)); err != nil {
+	if err := s.secondary.Stop(); err != nil {
+		return err
+	}
+	if err := s.await(ctx, api.PairAlone); err != nil {
 		return err
 	}
 	if n > 0 {

@@ -117,7 +117,10 @@ func (s *twoSites) timeEdits(ctx context.Context, host *client.Client, pages []i
 	ofGateway, err := gateway.watch(func() (_ float64, took time.Duration, err error) {
 		ofNode, err = node.watch(func() (float64, time.Duration, error) {
 			began := time.Now()
-			if err := errors.Join(writeEdits(host, pages), awaitStandby()); err != nil {
+			if err := writeEdits(host, pages); err != nil {
+				return 0, 0, err
+			}
+			if err := awaitStandby(); err != nil {
 				return 0, 0, err
 			}
 			took = time.Since(began)

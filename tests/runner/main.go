@@ -16,7 +16,10 @@ import (
 
 func main() {
 	opt, err := parseFlags(os.Args[1:])
-	if err := errors.Join(err, setEnvironment()); err != nil {
+	if err == nil {
+		err = setEnvironment()
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "runner:", err)
 		os.Exit(2)
 	}
@@ -57,7 +60,10 @@ func run(ctx context.Context, opt options) (passed bool, err error) {
 
 	start := time.Now()
 	fmt.Println("Building the tests.")
-	if err := errors.Join(prepareLogDir(), build(ctx, jobs)); err != nil {
+	if err := prepareLogDir(); err != nil {
+		return false, err
+	}
+	if err := build(ctx, jobs); err != nil {
 		return false, err
 	}
 

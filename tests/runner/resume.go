@@ -23,7 +23,14 @@ func resumeSeed(seed uint64) (uint64, error) {
 	file := filepath.Join(resumeDir, "seed")
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return seed, errors.Join(os.RemoveAll(logDir), os.MkdirAll(resumeDir, 0o755), os.WriteFile(file, fmt.Appendln(nil, seed), 0o644))
+		if err := os.RemoveAll(logDir); err != nil {
+			return seed, err
+		}
+		if err := os.MkdirAll(resumeDir, 0o755); err != nil {
+			return seed, err
+		}
+
+		return seed, os.WriteFile(file, fmt.Appendln(nil, seed), 0o644)
 	}
 	if err == nil {
 		seed, err = strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)

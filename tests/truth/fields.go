@@ -66,7 +66,10 @@ func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 		}
 	}
 
-	if err := errors.Join(i.unmount(ctx), i.mount(ctx)); err != nil { // remount to finish all pending writes
+	if err := i.unmount(ctx); err != nil {
+		return nil, err
+	}
+	if err := i.mount(ctx); err != nil { // remount to finish all pending writes
 		return nil, err
 	}
 

@@ -1,7 +1,6 @@
 package ntfs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -33,7 +32,10 @@ func (f *FileSystem) Audit(ctx context.Context, free ranges.Set) (bool, error) {
 	bitmap := make([]byte, step)
 	for n := range max(f.records, 8*min(table.bitmap.size, f.total/f.record/8)) {
 		if n%(8*step) == 0 {
-			if err := cmp.Or(ctx.Err(), f.readStep(table.bitmap, bitmap, n/8)); err != nil {
+			if err := ctx.Err(); err != nil {
+				return false, err
+			}
+			if err := f.readStep(table.bitmap, bitmap, n/8); err != nil {
 				return false, err
 			}
 		}

@@ -1,7 +1,6 @@
 package ntfs
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math/bits"
@@ -75,7 +74,10 @@ func (f *FileSystem) Size() int64 { return f.total }
 // cluster further.
 func (f *FileSystem) BackupInPlace() (bool, error) {
 	boot, behind := make([]byte, 512), make([]byte, min(f.cluster+512, f.size-f.total))
-	if err := cmp.Or(f.r.ReadAt(boot, 0), f.r.ReadAt(behind, f.total)); err != nil {
+	if err := f.r.ReadAt(boot, 0); err != nil {
+		return false, fmt.Errorf("ntfs backup boot sector: %w", err)
+	}
+	if err := f.r.ReadAt(behind, f.total); err != nil {
 		return false, fmt.Errorf("ntfs backup boot sector: %w", err)
 	}
 	for ; len(behind) >= 512; behind = behind[512:] {

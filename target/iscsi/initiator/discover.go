@@ -23,7 +23,8 @@ func Discover(ctx context.Context, addr string, opt Options) ([]Target, error) {
 	}
 
 	text, err := s.Text(wire.AppendText(nil, wire.Pair{Key: "SendTargets", Value: "All"}))
-	if err = errors.Join(err, s.Logout()); err != nil {
+	logoutErr := s.Logout()
+	if err = errors.Join(err, logoutErr); err != nil {
 		return nil, err
 	}
 

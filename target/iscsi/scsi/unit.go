@@ -2,7 +2,6 @@ package scsi
 
 import (
 	"encoding/hex"
-	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -82,7 +81,10 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 	u.modes.cache.Store(true) // make initiators flush: on a flush, a device may guarantee more than stable storage
 	u.mu.nexuses = make(map[*Nexus]struct{})
 
-	if err := errors.Join(u.loadReservations(), u.loadModes()); err != nil {
+	if err := u.loadReservations(); err != nil {
+		return nil, err
+	}
+	if err := u.loadModes(); err != nil {
 		return nil, err
 	}
 	return u, nil

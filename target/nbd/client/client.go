@@ -84,11 +84,17 @@ func Dial(addr, export string) (*Client, error) {
 
 	c := &Client{conn: conn, joined: make(chan struct{})}
 	c.mu.pending = map[uint64]*call{}
-	if err = errors.Join(conn.SetDeadline(time.Now().Add(greetingMax)), greet(conn)); err == nil {
+	err = conn.SetDeadline(time.Now().Add(greetingMax))
+	if err == nil {
+		err = greet(conn)
+	}
+	if err == nil {
 		c.Info, err = goExport(conn, export)
 	}
 
-	err = errors.Join(err, conn.SetDeadline(time.Time{}))
+	if err == nil {
+		err = conn.SetDeadline(time.Time{})
+	}
 	if err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("nbd://%s/%s: %w", addr, export, err)

@@ -2,7 +2,6 @@ package client
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -172,7 +171,10 @@ func List(addr string) ([]string, error) {
 	}
 	defer func() { _ = conn.Close() }()
 
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(greetingMax)), greet(conn)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(greetingMax)); err != nil {
+		return nil, err
+	}
+	if err := greet(conn); err != nil {
 		return nil, err
 	}
 	if err := sendOption(conn, optList, nil); err != nil {

@@ -82,10 +82,15 @@ func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes,
 
 	err = n.with(never, func(set *replica.Set) (err error) {
 		for _, paths := range machines {
-			err = errors.Join(err, n.newGroup().ingest(ctx, set, paths))
+			if err == nil {
+				err = n.newGroup().ingest(ctx, set, paths)
+			}
 		}
 		s.content, s.first = set.Usage().BlocksLive*leaf.BlockSize, set.Usage().PackBytes
-		return errors.Join(err, timed("reading at first", func() error { return n.compare(set) }))
+		if err != nil {
+			return err
+		}
+		return timed("reading at first", func() error { return n.compare(set) })
 	})
 	if err == nil {
 		err = n.with(time.Second, func(set *replica.Set) error { return timed("shrinking", func() error { return awaitIdle(ctx) }) })

@@ -56,7 +56,10 @@ func (f Fixture[M]) Record(t *testing.T, write func(*testing.T) M) {
 			t.Setenv("TMPDIR", root)
 			t.Setenv("GOTMPDIR", root)
 			text, err := json.MarshalIndent(write(t), "", "\t")
-			if must(t, errors.Join(err, os.WriteFile(manifest, text, 0o600))); t.Failed() {
+			if err == nil {
+				err = os.WriteFile(manifest, text, 0o600)
+			}
+			if must(t, err); t.Failed() {
 				return
 			}
 
