@@ -2,6 +2,7 @@
 
 GO       ?= go
 STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.10.0
 RUNNER      = $(GO) run ./tests/runner
 
 # One build mode lets the product, the linters and the tests share the build cache.
@@ -33,7 +34,7 @@ export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
 .PHONY: help build image image-check stripped deb release release-check demo model learned clean
-.PHONY: packages next-clients vet analyze lint unit system browser test test-extra test-image test-full test-vm bench wire truth soak fuzz
+.PHONY: packages next-clients vet analyze vulnerabilities lint unit system browser test test-extra test-image test-full test-vm bench wire truth soak fuzz
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
@@ -74,7 +75,7 @@ demo: build ## replicate a volume to a standby disk, and compare them byte by by
 	bin/weir demo
 
 packages: ## install the Debian packages that the tests need
-	tests/install.sh
+	@tests/install.sh
 
 # If the download fails, the script and the tests that need these clients say so.
 next-clients: packages
@@ -86,6 +87,9 @@ vet: ## run go vet on all code, tests included
 analyze: ## run staticcheck on all code, tests included, and look for dead code
 	$(TOOL_GC) $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) tests/lint/deadcode.sh
+
+vulnerabilities: ## look for published vulnerabilities in the code that the binary uses; needs the internet
+	$(TOOL_GC) $(GO) run $(GOVULNCHECK) ./cmd/weir
 
 lint: vet analyze ## run vet and analyze, and check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint
@@ -118,7 +122,7 @@ test-vm: build next-clients image ## test dm-multipath, power failures, the appl
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI|ProtectServerUnderFaults' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
-	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 180m ./tests/image -image=$(abspath $(IMAGE))
+	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 180m ./tests/image -run . -image=$(abspath $(IMAGE))
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 70m ./tests/packaged -run UnderKVM -kvm
 
 bench: build packages ## measure the tables of docs/benchmarks.md, or only those of BENCH_JOBS; needs root and an idle computer

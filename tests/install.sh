@@ -1,51 +1,77 @@
 #!/bin/sh
 # Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the npm packages of
-# tests/browser/package-lock.json. Does nothing when all are present.
+# tests/browser/package-lock.json. Does nothing when all are present. The installers' output is kept in build/install.log,
+# and is shown after a failure.
 set -eu
-list=${1:-$(dirname "$0")/packages.txt} # another list: its packages, and nothing else
+tests=$(cd "$(dirname "$0")" && pwd)
+log=${tests%/*}/build/install.log
+list=${1:-$tests/packages.txt}
+arguments=$*
 
-if ! command -v dpkg-query >/dev/null; then
-	echo "tests/install.sh: this is not a Debian machine; install the equivalents of $list by hand" >&2
-	exit 1
-fi
+# unavailable reports that something cannot be installed. The tests skip what they cannot run, but another list is required.
+unavailable() {
+	printf '%s\n' "$@" >&2
+	[ -z "$arguments" ] || exit 1
+	echo "Until then, the tests that need them are skipped." >&2
+}
 
-others() {
-	[ "$list" = "$(dirname "$0")/packages.txt" ] || return 0
-	cd "$(dirname "$0")/browser"
-	cmp -s package-lock.json node_modules/.lock && return 0
-	if npm ci --ignore-scripts --no-audit --no-fund; then
-		cp package-lock.json node_modules/.lock
-	elif [ "$(id -u)" = 0 ]; then
-		exit 1
-	else
-		echo "tests/install.sh: the npm packages could not be installed, so the browser tests are skipped." >&2
-	fi
+# logged runs a command with its output in the log, and shows the log if the command fails.
+logged() {
+	"$@" >>"$log" 2>&1 </dev/null && return 0
+	cat "$log" >&2
+	echo "tests/install.sh: $1 has failed. Its output is above, and in build/install.log." >&2
+	return 1
 }
 
 # A package counts as installed if a program of that name exists. For example, other builds of node include npm.
 missing=
-for p in $(grep -v '^#' "$list"); do
-	dpkg-query -W -f '${db:Status-Status}' "$p" 2>/dev/null | grep -qx installed || command -v "$p" >/dev/null ||
-		missing="$missing $p"
-done
-if [ -z "$missing" ]; then
-	others
-	exit 0
+count=0
+if command -v dpkg-query >/dev/null; then
+	for p in $(grep -v '^#' "$list"); do
+		if ! dpkg-query -W -f '${db:Status-Status}' "$p" 2>/dev/null | grep -qx installed && ! command -v "$p" >/dev/null; then
+			missing="$missing $p"
+			count=$((count + 1))
+		fi
+	done
+else
+	unavailable "tests/install.sh: this computer has no dpkg. Install the equivalents of the packages in ${1:-tests/packages.txt} yourself."
 fi
 
-if [ "$(id -u)" != 0 ]; then
-	echo "tests/install.sh: these Debian packages are missing and installing them needs root:" >&2
-	echo " $missing" >&2
-	echo "To install them, run: sudo tests/install.sh $*" >&2
-	[ $# = 0 ] || exit 1
-	echo "Until then, the tests that need them are skipped." >&2
-	others
-	exit 0
+if [ -n "$missing" ] && [ "$(id -u)" != 0 ]; then
+	unavailable "tests/install.sh: these Debian packages are missing, and installing them needs root:" " $missing" \
+		"To install them, run: sudo tests/install.sh $arguments"
+	missing=
 fi
 
-echo "installing:$missing"
-export DEBIAN_FRONTEND=noninteractive
-apt-get update -q
-# shellcheck disable=SC2086 # the list is meant to be split
-apt-get install -q -y --no-install-recommends $missing
-others
+what=${missing:+the missing Debian packages ($count)}
+npm=
+if [ -z "$arguments" ] && ! cmp -s "$tests/browser/package-lock.json" "$tests/browser/node_modules/.lock"; then
+	npm=yes
+	what="${what:+$what and }the npm packages of the browser tests"
+fi
+[ -n "$what" ] || exit 0
+
+echo "Installing $what. The output is kept in build/install.log."
+if [ ! -d "${log%/*}" ]; then
+	mkdir "${log%/*}"
+	[ -z "${SUDO_UID:-}" ] || chown "$SUDO_UID" "${log%/*}" # the user's tests write there later
+fi
+[ ! -e "$log" ] || rm -f "$log" # root may own it
+
+if [ -n "$missing" ]; then
+	export DEBIAN_FRONTEND=noninteractive
+	logged apt-get update -q
+	# shellcheck disable=SC2086 # the list is meant to be split
+	logged apt-get install -q -y --no-install-recommends $missing
+fi
+
+if [ -n "$npm" ]; then
+	cd "$tests/browser"
+	if logged npm ci --ignore-scripts --no-audit --no-fund; then
+		cp package-lock.json node_modules/.lock
+	elif [ "$(id -u)" = 0 ] && command -v dpkg-query >/dev/null; then
+		exit 1
+	else
+		echo "Without the npm packages, the browser tests are skipped." >&2
+	fi
+fi

@@ -19,6 +19,8 @@ const (
 // adds a standby disk, with four forms. Linux hosts write to the volume at home, after a failover,
 // and after the failback. After the cutover, the destination disk must equal what the last host has
 // read, and must boot.
+//
+//weir:full-only
 func TestFromTwoImagesToAMigratedServer(t *testing.T) {
 	inSite(t, (*site).prepareGuests, func(s *site) {
 		destination := s.write("destination.img", "")

@@ -25,6 +25,8 @@ import (
 // set-up, during a repeated set-up, and while the file system grows. Each cut loses the data disk's
 // unflushed writes. The appliance must start, and keep its volume. The test also covers a join that
 // fails, a set-up by the API, and a change of the address at the screen.
+//
+//weir:full-only
 func TestPowerCuts(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		const smallDisk = 4 << 30

@@ -19,6 +19,8 @@ const (
 // TestSetupUnderUEFI is the one boot that CI runs. The appliance has UEFI, only a screen, a wrong
 // clock and no time server. Its owner types http://, and sets it up in the browser with a static
 // address. The hypervisor then reads that address, and shuts the appliance down.
+//
+//weir:full-only
 func TestSetupUnderUEFI(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		a := s.deploy("uefi", *built)
@@ -47,6 +49,8 @@ func TestSetupUnderUEFI(t *testing.T) {
 // TestChangedHardware gives an appliance another network card, and a disk with a second boot
 // partition. With both kinds of firmware, the appliance must start from its own system disk, at its
 // static address.
+//
+//weir:full-only
 func TestChangedHardware(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		a := s.deploy("changed", *built)

@@ -41,6 +41,8 @@ weir:
 // TestUpdateOfAReleasedAppliance updates an appliance of release 0.5.0 at its screen. Without a
 // serial port it has no user, so the owner creates one at the screen, too. The next update and a
 // rollback use the System page. The volume must keep its data throughout.
+//
+//weir:full-only
 func TestUpdateOfAReleasedAppliance(t *testing.T) {
 	inSite(t, func(s *site) { s.prepareReleasedImage("0.5.0") }, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))
@@ -90,6 +92,8 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 // TestUpdateFromDebian12 updates an appliance of release 0.6.0. With its replaced boot loader, it
 // must then use the screen under UEFI, and ignore a second boot partition. That loader must also
 // start the release again after a rollback.
+//
+//weir:full-only
 func TestUpdateFromDebian12(t *testing.T) {
 	inSite(t, func(s *site) { s.prepareReleasedImage("0.6.0") }, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))

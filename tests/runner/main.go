@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"slices"
 	"syscall"
@@ -109,7 +110,7 @@ func setEnvironment() error {
 		"GORACE": "atexit_sleep_ms=0 " + os.Getenv("GORACE"),
 	}
 
-	if _, set := os.LookupEnv(testenv.RequireVariable); !set && os.Getuid() == 0 {
+	if _, set := os.LookupEnv(testenv.RequireVariable); !set && canInstall() {
 		variables[testenv.RequireVariable] = "1"
 	}
 
@@ -120,6 +121,12 @@ func setEnvironment() error {
 	}
 
 	return nil
+}
+
+// canInstall reports whether tests/install.sh can install the tests' prerequisites on this computer.
+func canInstall() bool {
+	_, err := exec.LookPath("dpkg-query")
+	return err == nil && os.Getuid() == 0
 }
 
 // plan returns the jobs in the order in which they start, and the number of matching tests that

@@ -59,6 +59,8 @@ func timeAnswer(q []byte, now time.Time) []byte {
 
 // TestApplianceSetsItsClock boots an appliance whose clock is a day behind. It must set the clock
 // from the time server in its seed, whose name is below .local.
+//
+//weir:full-only
 func TestApplianceSetsItsClock(t *testing.T) {
 	image := applianceImage(t)
 	testenv.Need(t, "dnsmasq")

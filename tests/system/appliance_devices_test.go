@@ -62,6 +62,8 @@ func networkCard(model string, n int, address string) []string {
 // TestApplianceDevices boots one appliance from IDE with all network cards and disk controllers.
 // Each card must get an address and carry a write to a volume, and a disk on each controller must
 // be readable and writable.
+//
+//weir:full-only
 func TestApplianceDevices(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 30*time.Minute)
@@ -112,6 +114,8 @@ func (m *machine) takesWrite(t *testing.T, address string) {
 }
 
 // TestApplianceOVA boots the OVA's disks with UEFI, on the devices that its descriptor names.
+//
+//weir:full-only
 func TestApplianceOVA(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 30*time.Minute)

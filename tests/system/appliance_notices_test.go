@@ -10,6 +10,8 @@ import (
 
 // The appliance has the binary's licence notices and the copyright file of each Debian package,
 // including those that only boot it.
+//
+//weir:full-only
 func TestApplianceNotices(t *testing.T) {
 	built, dir, ctx := filepath.Dir(applianceImage(t)), t.TempDir(), testContext(t, 5*time.Minute)
 	run(t, ctx, "tar", "-C", dir, "-xf", filepath.Join(built, "weir.update"), "root.squashfs")

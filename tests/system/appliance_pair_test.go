@@ -31,6 +31,8 @@ const pairSeed = `weir:
 // TestAppliancePair sets up a pair from two seeds, and cuts the power of the primary under a
 // writing host. The appliance runs the gateway with the package's unit, so this also shows that its
 // sandbox allows everything that a pair needs.
+//
+//weir:full-only
 func TestAppliancePair(t *testing.T) {
 	image := applianceImage(t)
 	s := newTwoGateways(t)

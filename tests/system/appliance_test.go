@@ -209,6 +209,8 @@ func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 // TestAppliance boots the image with a seed and BIOS, cuts the power during a stamped workload, and
 // boots again with UEFI and no seed. The volume must hold a prefix of the writes that includes all
 // flushed ones, and accept new writes. A later seed whose role cannot start must not stop it.
+//
+//weir:full-only
 func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
@@ -277,6 +279,8 @@ func cutWithin(t *testing.T, ctx context.Context, h *stamp.History, rng *rand.Ra
 
 // TestAppliances serves a volume from one appliance and replicates it to a second, which writes it
 // to a standby disk.
+//
+//weir:full-only
 func TestAppliances(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)

@@ -122,6 +122,8 @@ func posts(t *testing.T, ctx context.Context, address, token, print, body string
 // TestApplianceByHand sets up an appliance with a browser's requests, installs a signed update from
 // an attached disk, and rolls back. It then forces an unsigned, older update that does not start.
 // Each time, the appliance must come up unaided with its settings and data.
+//
+//weir:full-only
 func TestApplianceByHand(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 80*time.Minute) // six boots, each taking minutes on a busy machine

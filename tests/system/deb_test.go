@@ -29,6 +29,8 @@ func TestDebianPackage(t *testing.T) {
 
 // TestDebianPackageAlone does the same in a minimal Debian with only the package's dependencies and
 // the tools that the test needs.
+//
+//weir:full-only
 func TestDebianPackageAlone(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads a Debian; run by make test-vm")

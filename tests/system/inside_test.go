@@ -54,6 +54,8 @@ func withExtra(t *testing.T, ctx context.Context, image string, files map[string
 
 // TestApplianceInside sets up an appliance through its serial console and inspects it from the
 // inside. Its units, settings and limits must be in effect, and a hung service must be restarted.
+//
+//weir:full-only
 func TestApplianceInside(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)

@@ -49,6 +49,8 @@ var powerLossRecipe = guest.Recipe{
 // writes and between them. Any unflushed write may be lost or torn at a sector boundary. The file
 // system must recover, the volumes must hold a prefix of the writes that includes all flushed ones,
 // and the provider must agree (G1, G2, G3).
+//
+//weir:full-only
 func TestPowerLoss(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes some minutes; run by make test-vm")

@@ -7,7 +7,7 @@ import (
 )
 
 // RequireVariable names the environment variable that turns a missing prerequisite into a failure.
-// The runner sets it for root, so that CI cannot pass by skipping tests.
+// The runner sets it for root on Debian, so that CI cannot pass by skipping tests.
 const RequireVariable = "WEIR_REQUIRE_TOOLS"
 
 // Missing ends a test whose prerequisite is missing. The test is skipped, or fails if
