@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and the full tier each night. See docs/testing.md.
+# Runs .ci/run for each change, and the full tier and govulncheck each night. See docs/testing.md.
 name: CI
 
 on:
@@ -29,24 +29,27 @@ jobs:
       volumes:
         - /dev:/dev
         - /lib/modules:/lib/modules:ro
+        # The container's root is an overlay, and cannot hold the upper directories of the overlays that the tests mount.
+        - /mnt/weir-tmp:/tmp
     env:
       FULL_TIER: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     steps:
       # Without git, the checkout would download an archive that has no history.
       - name: Install the build tools
         run: |
+          chmod 1777 /tmp
           apt-get update -q
           apt-get install -q -y --no-install-recommends ca-certificates git make gcc libc6-dev
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
 
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases from the history
           persist-credentials: false
 
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
-          go-version-file: go.mod
+          go-version-file: go.mod # its toolchain line
 
       - name: Run the quick and extra tiers, and boot the appliance
         if: env.FULL_TIER != 'true'
@@ -56,10 +59,16 @@ jobs:
         if: env.FULL_TIER == 'true'
         run: make test-full
 
+      - name: Look for published vulnerabilities
+        if: env.FULL_TIER == 'true' && !cancelled()
+        run: make vulnerabilities
+
       - name: Keep the logs of a failed run
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-logs
-          path: build/test/logs
+          path: |
+            build/install.log
+            build/test/logs
           retention-days: 14
