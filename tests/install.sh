@@ -45,7 +45,8 @@ fi
 
 what=${missing:+the missing Debian packages ($count)}
 npm=
-if [ -z "$arguments" ] && ! cmp -s "$tests/browser/package-lock.json" "$tests/browser/node_modules/.lock"; then
+will_have_npm=$missing$(command -v npm || true)
+if [ -z "$arguments" ] && [ -n "$will_have_npm" ] && ! cmp -s "$tests/browser/package-lock.json" "$tests/browser/node_modules/.lock"; then
 	npm=yes
 	what="${what:+$what and }the npm packages of the browser tests"
 fi
