@@ -60,11 +60,16 @@ func IntactIndex(ctx context.Context, opt Options) (c *index.Contents, err error
 		if err := errors.Join(s.CheckIndex(), s.IndexErr()); err != nil || s.Index.Volumes.IsUnused() {
 			return err
 		}
+
 		groups, err := s.Index.Points.Groups()
-		if err == nil {
-			c, err = s.Index.Contents()
+		if err != nil {
+			return err
 		}
-		return errors.Join(err, s.CheckAgainstPacks(len(groups)))
+		if c, err = s.Index.Contents(); err != nil {
+			return err
+		}
+
+		return s.CheckAgainstPacks(len(groups))
 	})
 	if durable.MeansDamage(err) {
 		return nil, nil
