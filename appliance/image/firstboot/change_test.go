@@ -285,6 +285,7 @@ func TestSetupSwitchesAddressFirst(t *testing.T) {
 
 	a := &Activation{
 		Machine: b.Machine,
+		WebDir:  webCertificate(t),
 		Join: func(context.Context, string, string, string, []string) error {
 			b.ran = append(b.ran, "join")
 			return errCut

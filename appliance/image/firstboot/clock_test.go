@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
@@ -90,6 +92,7 @@ func TestSetupSetsTheClockFirst(t *testing.T) {
 	joined := false
 	a := &Activation{
 		Machine: b.Machine,
+		WebDir:  webCertificate(t),
 		Join: func(context.Context, string, string, string, []string) error {
 			joined = true
 			b.contains(t, timesyncPath, "NTP=10.0.0.1\n")
@@ -117,4 +120,13 @@ func TestSetupSetsTheClockFirst(t *testing.T) {
 	if _, err := a.Apply(t.Context(), p); !joined {
 		t.Fatalf("there was no join: %v", err)
 	}
+}
+
+// webCertificate returns a directory that has a certificate for the set-up page.
+func webCertificate(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	_, err := certs.OpenWeb(durable.Files{}, dir, []string{"localhost"}, time.Now())
+	must(t, err)
+	return dir
 }
