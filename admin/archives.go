@@ -26,14 +26,14 @@ type SupportBundler interface {
 	SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error
 }
 
-func archiveRoutes(b Backend, journal *Journal, status *statusCache) []*route {
+func archiveRoutes(b Backend, eventLog *EventLog, status *statusCache) []*route {
 	return []*route{
 		bytesRoute(calls.TakeBackup, func(_ context.Context, _ calls.None, w http.ResponseWriter) error {
 			offerArchive(w, "application/octet-stream", "backup", "tar")
 			return b.Keeper.Backup(w)
 		}),
 		bytesRoute(calls.GetSupportBundle, func(ctx context.Context, _ calls.None, w http.ResponseWriter) error {
-			events, err := json.MarshalIndent(api.Filled(journal.Since(0)), "", "  ")
+			events, err := json.MarshalIndent(api.Filled(eventLog.Since(0)), "", "  ")
 			if err != nil {
 				return err
 			}

@@ -30,7 +30,7 @@ func serveOn(t *testing.T, l net.Listener) (addr string) {
 	t.Helper()
 	s, err := New(Options{
 		Backend:  backendOf(newFake()),
-		Journal:  NewJournal(),
+		EventLog: NewEventLog(),
 		Logger:   slog.New(slog.DiscardHandler),
 		Gate:     testGate(t),
 		Dir:      t.TempDir(),

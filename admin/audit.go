@@ -19,26 +19,26 @@ import (
 // publishes an event when entries are missing. The Server owns it. It is safe for concurrent use.
 type auditor struct {
 	*audit.Log
-	flood   auditLimits
-	journal *Journal
-	log     *slog.Logger
+	flood    auditLimits
+	eventLog *EventLog
+	log      *slog.Logger
 }
 
-func openAuditor(files durable.Files, dir string, journal *Journal, log *slog.Logger) (*auditor, error) {
+func openAuditor(files durable.Files, dir string, eventLog *EventLog, log *slog.Logger) (*auditor, error) {
 	l, err := audit.Open(files, dir, time.Now)
 	if err != nil {
 		return nil, err
 	}
 
 	l.OnDrop(func(first, last uint64) {
-		journal.Publish(api.Event{
+		eventLog.Publish(api.Event{
 			Level: "warning",
 			Kind:  "audit.dropped",
 			Text:  fmt.Sprintf("entries %d to %d of the audit log were removed to make space for newer ones", first, last),
 		})
 	})
 
-	return &auditor{l, newAuditLimits(time.Now), journal, log}, nil
+	return &auditor{l, newAuditLimits(time.Now), eventLog, log}, nil
 }
 
 func (a *auditor) routes() []*route {
@@ -106,7 +106,7 @@ func (a *auditor) begin(ctx context.Context, action string, req *request, before
 // reportFailure reports that an entry could not be written to the audit log.
 func (a *auditor) reportFailure(action string, who auth.Caller, err error) {
 	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "err", err)
-	a.journal.Publish(api.Event{
+	a.eventLog.Publish(api.Event{
 		Level: "error",
 		Kind:  "audit.failed",
 		Text:  fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err),

@@ -202,7 +202,7 @@ func TestAuditThatCanNotBeWritten(t *testing.T) {
 	if resp, text := call(t, h, "POST", "/volumes", `{"name":"v","size":1048576}`); resp.StatusCode != 201 {
 		t.Errorf("%d %s", resp.StatusCode, text)
 	}
-	if e := s.audit.journal.Since(0); len(e) == 0 || e[len(e)-1].Kind != "audit.failed" {
+	if e := s.audit.eventLog.Since(0); len(e) == 0 || e[len(e)-1].Kind != "audit.failed" {
 		t.Errorf("events %+v", e)
 	}
 }

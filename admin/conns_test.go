@@ -196,7 +196,7 @@ func TestTooManyCalls(t *testing.T) {
 func TestCloseWithSilentConnection(t *testing.T) {
 	s, err := New(Options{
 		Backend:  backendOf(newFake()),
-		Journal:  NewJournal(),
+		EventLog: NewEventLog(),
 		Logger:   slog.New(slog.DiscardHandler),
 		Gate:     testGate(t),
 		Dir:      t.TempDir(),

@@ -30,8 +30,8 @@ type dispatcher struct {
 	once   *once.Store // responses by idempotency key
 	turns  keyedMutex  // by resource
 
-	life    context.Context // ends when the server closes
-	journal *Journal
+	life     context.Context // ends when the server closes
+	eventLog *EventLog
 
 	secondary   error // see Options.Secondary
 	onAppliance bool
@@ -123,7 +123,7 @@ func (d *dispatcher) callInRequest(r *route, req *request, report func(api.Progr
 	if err != nil && noreturn.Unattended(ctx) && d.life.Err() == nil {
 		p := api.ProblemOf(err)
 		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req), p.Detail)
-		d.journal.Publish(api.Event{Level: "error", Kind: "operation.failed", Text: api.Steps(text, p.Action)})
+		d.eventLog.Publish(api.Event{Level: "error", Kind: "operation.failed", Text: api.Steps(text, p.Action)})
 	}
 
 	return v, err

@@ -11,10 +11,10 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// eventFeed streams the journal, and optionally the status, to subscribers. The Server owns it.
+// eventFeed streams the event log, and optionally the status, to subscribers. The Server owns it.
 type eventFeed struct {
-	journal *Journal
-	status  *statusCache
+	eventLog *EventLog
+	status   *statusCache
 }
 
 func (f eventFeed) routes() []*route {
@@ -25,13 +25,13 @@ func (f eventFeed) routes() []*route {
 
 func (f eventFeed) page(_ context.Context, in calls.ListEventsIn) (api.EventList, error) {
 	seq, _ := strconv.ParseUint(in.After, 10, 64) // without a number, start at the beginning
-	items, next, err := paginateByNumber(in.Page, f.journal.Since(seq), func(e api.Event) uint64 { return e.Seq })
+	items, next, err := paginateByNumber(in.Page, f.eventLog.Since(seq), func(e api.Event) uint64 { return e.Seq })
 	return api.EventList{Items: items, Next: next}, err
 }
 
 func (f eventFeed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEventsIn) error {
 	seq, _ := strconv.ParseUint(in.After, 10, 64)
-	past, next, stop := f.journal.Follow(seq)
+	past, next, stop := f.eventLog.Follow(seq)
 	defer stop()
 
 	out := openStream(w)

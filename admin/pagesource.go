@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/admin/web"
 )
 
-// pageSource supplies the pages with data from the shared status cache, the journal and the
+// pageSource supplies the pages with data from the shared status cache, the event log and the
 // Backend.
 type pageSource struct {
-	backend Backend
-	status  *statusCache
-	journal *Journal
-	jobs    jobService
-	gate    *auth.Gate
-	audit   *auditor
+	backend  Backend
+	status   *statusCache
+	eventLog *EventLog
+	jobs     jobService
+	gate     *auth.Gate
+	audit    *auditor
 }
 
 var _ web.Source = pageSource{}
@@ -29,7 +29,7 @@ var _ web.Source = pageSource{}
 func (p pageSource) Status() api.Status { return p.status.get() }
 
 // Events implements web.Source.
-func (p pageSource) Events(seq uint64) []api.Event { return p.journal.Since(seq) }
+func (p pageSource) Events(seq uint64) []api.Event { return p.eventLog.Since(seq) }
 
 // Jobs implements web.Source.
 func (p pageSource) Jobs() []api.Job { return p.jobs.list() }

@@ -23,9 +23,9 @@ import (
 
 // Options of a Server.
 type Options struct {
-	Backend Backend      // required
-	Journal *Journal     // required
-	Logger  *slog.Logger // required
+	Backend  Backend      // required
+	EventLog *EventLog    // required
+	Logger   *slog.Logger // required
 
 	Gate  *auth.Gate    // authenticates callers; required
 	Dir   string        // directory for jobs and the audit log, created if necessary; required
@@ -68,8 +68,8 @@ type Server struct {
 
 // New returns a server that Serve can be called on.
 func New(opt Options) (*Server, error) {
-	if opt.Journal == nil || opt.Logger == nil || opt.Gate == nil || opt.Dir == "" {
-		return nil, errors.New("admin: Journal, Logger, Gate and Dir are required")
+	if opt.EventLog == nil || opt.Logger == nil || opt.Gate == nil || opt.Dir == "" {
+		return nil, errors.New("admin: EventLog, Logger, Gate and Dir are required")
 	}
 	if err := opt.Backend.check(); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func New(opt Options) (*Server, error) {
 
 	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Overview.Status}}
 	var err error
-	if s.audit, err = openAuditor(opt.Files, filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
+	if s.audit, err = openAuditor(opt.Files, filepath.Join(opt.Dir, "audit"), opt.EventLog, opt.Logger); err != nil {
 		return nil, err
 	}
 
@@ -85,7 +85,7 @@ func New(opt Options) (*Server, error) {
 		Files:  opt.Files,
 		Dir:    filepath.Join(opt.Dir, "jobs"),
 		Logger: opt.Logger,
-		Event:  opt.Journal.Publish,
+		Event:  opt.EventLog.Publish,
 	}); err != nil {
 		return nil, errors.Join(err, s.audit.Close())
 	}
@@ -120,7 +120,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements), vmRoutes(b.VMs), restoreRoutes(b.Restorer), planRoutes(b), pairRoutes(b.Pair, s.jobs),
 		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds), system.routes(),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
-		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
+		archiveRoutes(b, opt.EventLog, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.EventLog, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 		once:        once.New(time.Now),
 		secondary:   opt.Secondary,
 		life:        ctx,
-		journal:     opt.Journal,
+		eventLog:    opt.EventLog,
 		onAppliance: opt.SystemSocket != "",
 	}
 
@@ -153,7 +153,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	}
 
 	s.site, err = web.New(ctx, web.Options{
-		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit},
+		Source: pageSource{b, s.status, opt.EventLog, board, opt.Gate, s.audit},
 		Viewer: viewerOf,
 		Fail: func(r *http.Request, err error) {
 			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "err", err)

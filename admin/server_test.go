@@ -65,7 +65,7 @@ func startIn(t *testing.T, dir string, f allTopics, loopback bool) (*Server, *ht
 	t.Helper()
 	s, err := New(Options{
 		Backend:  backendOf(f),
-		Journal:  NewJournal(),
+		EventLog: NewEventLog(),
 		Logger:   slog.New(slog.DiscardHandler),
 		Gate:     testGate(t),
 		Dir:      dir,

@@ -79,11 +79,11 @@ func serversOverTLS(t *testing.T) (*Server, *protectedServers, func(machine stri
 	b.Protections = f
 
 	s, err := New(Options{
-		Backend: b,
-		Journal: NewJournal(),
-		Logger:  slog.New(slog.DiscardHandler),
-		Gate:    testGate(t),
-		Dir:     t.TempDir(),
+		Backend:  b,
+		EventLog: NewEventLog(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Gate:     testGate(t),
+		Dir:      t.TempDir(),
 		Endpoint: Endpoint{Certificate: func() []byte {
 			return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: port.Certificate().Raw})
 		}},

@@ -97,12 +97,12 @@ func startSSO(t *testing.T, i *identities) (*Server, *httptest.Server) {
 	}
 
 	s, err := New(Options{
-		Backend: backendOf(newFake()),
-		Journal: NewJournal(),
-		Logger:  slog.New(slog.DiscardHandler),
-		Gate:    testGate(t),
-		SSO:     p,
-		Dir:     t.TempDir(),
+		Backend:  backendOf(newFake()),
+		EventLog: NewEventLog(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Gate:     testGate(t),
+		SSO:      p,
+		Dir:      t.TempDir(),
 	})
 	if err != nil {
 		t.Fatal(err)

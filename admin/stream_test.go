@@ -15,7 +15,7 @@ import (
 func TestEvents(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	c := connect(t, h, testToken)
-	s.audit.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "early"})
+	s.audit.eventLog.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "early"})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 
@@ -24,7 +24,7 @@ func TestEvents(t *testing.T) {
 	err := c.Events(ctx, func(e api.Event) {
 		texts = append(texts, e.Text)
 		if e.Text == "early" {
-			s.audit.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "late"})
+			s.audit.eventLog.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "late"})
 		}
 		if len(texts) == 2 && states > 0 {
 			cancel()
@@ -77,22 +77,22 @@ func TestPageStream(t *testing.T) {
 }
 
 //weir:race
-func TestJournal(t *testing.T) {
-	j := NewJournal()
-	_, slow, stop := j.Follow(0)
-	for i := range journalKept + subscriberBuffer {
-		j.Publish(api.Event{Text: fmt.Sprint(i)})
+func TestEventLog(t *testing.T) {
+	eventLog := NewEventLog()
+	_, slow, stop := eventLog.Follow(0)
+	for i := range eventsKept + subscriberBuffer {
+		eventLog.Publish(api.Event{Text: fmt.Sprint(i)})
 	}
 
-	if got := j.Since(0); len(got) != journalKept || got[0].Text != fmt.Sprint(subscriberBuffer) {
+	if got := eventLog.Since(0); len(got) != eventsKept || got[0].Text != fmt.Sprint(subscriberBuffer) {
 		t.Errorf("kept %d events from %q on", len(got), got[0].Text)
 	}
-	if e := <-slow; e.Text != fmt.Sprint(journalKept) {
-		t.Errorf("a slow reader's oldest event is %q, want %d", e.Text, journalKept)
+	if e := <-slow; e.Text != fmt.Sprint(eventsKept) {
+		t.Errorf("a slow reader's oldest event is %q, want %d", e.Text, eventsKept)
 	}
 
 	stop()
-	if got := j.Since(journalKept + subscriberBuffer); got != nil {
+	if got := eventLog.Since(eventsKept + subscriberBuffer); got != nil {
 		t.Errorf("nothing is later than the last event, got %v", got)
 	}
 }

@@ -61,7 +61,7 @@ func TestSecondWriter(t *testing.T) {
 	}
 
 	refused := false
-	for _, e := range s.proc.Journal.Since(0) {
+	for _, e := range s.proc.EventLog.Since(0) {
 		refused = refused || e.Kind == "access.refused" && strings.Contains(e.Text, "weir session drop 1")
 	}
 

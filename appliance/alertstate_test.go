@@ -115,7 +115,7 @@ func TestAlertsOverRestart(t *testing.T) {
 	}
 
 	told := false
-	for _, e := range s.proc.Journal.Since(0) {
+	for _, e := range s.proc.EventLog.Since(0) {
 		told = told || e.Kind == "alert.forgotten" && strings.Contains(e.Text, file)
 	}
 

@@ -30,7 +30,7 @@ func TestLostMemoryIsTold(t *testing.T) {
 	}
 
 	told := func() (text string) {
-		for _, e := range s.proc.Journal.Since(0) {
+		for _, e := range s.proc.EventLog.Since(0) {
 			if e.Kind == "volume.lost" {
 				text = e.Text
 			}

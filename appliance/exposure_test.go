@@ -29,7 +29,7 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	s.frontends.WarnExposed()
 
 	for where, text := range map[string]string{
-		"events": fmt.Sprint(s.proc.Journal.Since(0)),
+		"events": fmt.Sprint(s.proc.EventLog.Since(0)),
 		"doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages":  volumePage(t, s, "open") + volumePage(t, s, "ruled"),
 	} {

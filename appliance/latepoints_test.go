@@ -45,7 +45,7 @@ func TestLatePoint(t *testing.T) {
 
 	told := func(kind, name string) func() bool {
 		return func() bool {
-			for _, e := range s.proc.Journal.Since(0) {
+			for _, e := range s.proc.EventLog.Since(0) {
 				if e.Kind == kind && strings.Contains(e.Text, "snapshot "+name+" ") {
 					return true
 				}

@@ -56,7 +56,7 @@ func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same r
 	defer lock.Close()
 
 	opt := pairing.Options(cfg, Version(), log, func(level, kind, text string) {
-		daemon.Publish(same.journal, log, api.Event{Level: level, Kind: kind, Text: text})
+		daemon.Publish(same.eventLog, log, api.Event{Level: level, Kind: kind, Text: text})
 	})
 
 	setup, err := pairing.ConfiguredSetup(cfg, opt)

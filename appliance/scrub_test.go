@@ -107,7 +107,7 @@ func TestGatewayScrubResumes(t *testing.T) {
 
 	s = start(t, api.RoleAll, c)
 	testenv.Until(t, "the damage is reported", func() bool {
-		events := s.proc.Journal.Since(0)
+		events := s.proc.EventLog.Since(0)
 		i := slices.IndexFunc(events, func(e api.Event) bool { return e.Kind == "volume.damaged" })
 		if i >= 0 && !strings.Contains(events[i].Text, fmt.Sprint("offset ", 6<<20)) {
 			t.Fatalf("the scrub has started over: %s", events[i].Text)

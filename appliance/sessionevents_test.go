@@ -14,7 +14,7 @@ import (
 )
 
 func textsOfEvents(s *System, kind string) (texts []string) {
-	for _, e := range s.proc.Journal.Since(0) {
+	for _, e := range s.proc.EventLog.Since(0) {
 		if e.Kind == kind {
 			texts = append(texts, e.Text)
 		}

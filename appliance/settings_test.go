@@ -42,7 +42,7 @@ func TestIneffectiveSettingsStopNoUpgrade(t *testing.T) {
 		}
 
 		var warnings []string
-		for _, e := range s.proc.Journal.Since(0) {
+		for _, e := range s.proc.EventLog.Since(0) {
 			if e.Kind == "settings.ineffective" && e.Level == "warning" {
 				warnings = append(warnings, e.Text)
 			}

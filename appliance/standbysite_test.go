@@ -79,7 +79,7 @@ func TestChangedReplicasAreTold(t *testing.T) {
 	defer stop(t, p)
 
 	testenv.Until(t, "a warning", func() bool {
-		return slices.ContainsFunc(p.proc.Journal.Since(0), func(e api.Event) bool {
+		return slices.ContainsFunc(p.proc.EventLog.Since(0), func(e api.Event) bool {
 			return strings.HasPrefix(e.Text, "replicas: 2 has no effect: this cluster was created with 3,")
 		})
 	})

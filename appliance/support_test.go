@@ -72,7 +72,7 @@ func TestSupportBundle(t *testing.T) {
 
 func eventTexts(s *System) string {
 	var out []string
-	for _, e := range s.proc.Journal.Since(0) {
+	for _, e := range s.proc.EventLog.Since(0) {
 		out = append(out, e.Text)
 	}
 	return strings.Join(out, "\n")

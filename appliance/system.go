@@ -115,7 +115,7 @@ func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logg
 // restartState is the state that survives a restart of the role within one process.
 type restartState struct {
 	token    string // of the admin port
-	journal  *admin.Journal
+	eventLog *admin.EventLog
 	browsers *auth.Sessions
 	storage  Storage
 
@@ -127,7 +127,7 @@ type restartState struct {
 }
 
 func newRestartState() restartState {
-	return restartState{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
+	return restartState{token: runfile.NewToken(), eventLog: admin.NewEventLog(), browsers: auth.NewSessions()}
 }
 
 func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l restartState) (*System, error) {
@@ -147,7 +147,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 		return nil, err
 	}
 
-	p, err := daemon.NewProcess(role, cfg, log, clock, l.journal)
+	p, err := daemon.NewProcess(role, cfg, log, clock, l.eventLog)
 	if err != nil {
 		return nil, err
 	}

@@ -124,7 +124,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 func TestMachinesOfOneName(t *testing.T) {
 	s := oneVolumeSystem(t)
 	told := func() (n int) {
-		for _, e := range s.proc.Journal.Since(0) {
+		for _, e := range s.proc.EventLog.Since(0) {
 			if e.Kind == "initiator.shared" {
 				n++
 			}
@@ -176,7 +176,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	if told() != 2 {
 		t.Error("nobody is told of two machines that end each other's sessions")
 	}
-	if seen := s.frontends.DuplicateInitiators(s.proc.Journal.Since(0)[0].Time); len(seen) != 2 {
+	if seen := s.frontends.DuplicateInitiators(s.proc.EventLog.Since(0)[0].Time); len(seen) != 2 {
 		t.Errorf("the alert has %v", seen)
 	}
 

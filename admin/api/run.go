@@ -116,7 +116,7 @@ func (r Run) Progress() Progress {
 	return p
 }
 
-// Run is one execution of a recovery plan. It is the journal from which an interrupted run resumes,
+// Run is one execution of a recovery plan. It is the record from which an interrupted run resumes,
 // and afterwards its report. It has all that it needs of the plan, so that a later change of the
 // plan does not affect it.
 type Run struct {

@@ -185,7 +185,7 @@ func TestBulkRandom(t *testing.T) {
 	src, _ := bulkSource(t, seed)
 	src.addVolume(1400 << 10)
 
-	n := newNode(t, vfs.NewMem(), src, func(o *Options) { inHurry(o); o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3] })
+	n := newNode(t, vfs.NewMem(), src, func(o *Options) { inHurry(o); o.builderBytes = []int64{1, 40 << 10, 8 << 20}[seed%3] })
 	var keep []*sourcePoint
 	linked := 0
 	for i := range 12 {

@@ -268,7 +268,7 @@ func TestCopyOfAnyHistory(t *testing.T) {
 
 		a := having(t, src, kept...)
 		from := &listingPeer{countedPeer{peer: peer{a}}, []int{1, 5, 1 << 16}[seed%3]}
-		b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer, o.assemblyBytes = from, int64(seed%2)*100<<10 })
+		b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer, o.builderBytes = from, int64(seed%2)*100<<10 })
 		half := (len(kept) + 1) / 2
 		b.keep(src, kept[:half]...)
 

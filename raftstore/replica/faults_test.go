@@ -98,7 +98,7 @@ func TestCatchUp(t *testing.T) {
 	src := newSource(t, 31)
 	v := src.addVolume(3<<20 + 512)
 	a := newNode(t, vfs.NewMem(), src, nil)
-	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a}; o.assemblyBytes = 100 << 10 })
+	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a}; o.builderBytes = 100 << 10 })
 	for _, p := range src.seals(3) {
 		a.Advance(p.entry)
 		b.Advance(p.entry)
@@ -167,13 +167,13 @@ func TestGoneWithoutPeer(t *testing.T) {
 // TestMismatch corrupts the decoder's output. The point is not offered, the error names the volume
 // and range, and the attempt leaves nothing behind.
 func TestMismatch(t *testing.T) {
-	for _, assembly := range []int64{1, 1 << 20} {
+	for _, builderBytes := range []int64{1, 1 << 20} {
 		src := newSource(t, 33)
 		v := src.addVolume(1 << 20)
 
 		lie := false
 		n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-			o.assemblyBytes, o.Workers = assembly, 1
+			o.builderBytes, o.Workers = builderBytes, 1
 			o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 				emit := to.Emit
 				to.Emit = func(c codec.Chunk) error {
@@ -208,7 +208,7 @@ func TestMismatch(t *testing.T) {
 		n.awaitIdle()
 
 		if u := n.Usage(); u.BlocksLive != before.BlocksLive {
-			t.Errorf("assembly of %d: %d live blocks, before %d", assembly, u.BlocksLive, before.BlocksLive)
+			t.Errorf("builder of %d bytes: %d live blocks, before %d", builderBytes, u.BlocksLive, before.BlocksLive)
 		}
 
 		n.close()

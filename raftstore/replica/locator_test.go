@@ -88,18 +88,18 @@ func (n *node) offer(src *source) {
 // catalogues, and it fetches the rest from a peer. It then ingests, uploads and scrubs like the
 // others, and its locator is removed.
 func TestJoinFromBucket(t *testing.T) {
-	for _, assembly := range []int64{0, 100 << 10} {
+	for _, builderBytes := range []int64{0, 100 << 10} {
 		p := newPool(t)
 		src, a := joinable(t, p, 71)
 		from := &countedPeer{peer: peer{a}}
-		b := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = from, assembly })
+		b := p.node(src, 1, func(o *Options) { o.Peer, o.builderBytes = from, builderBytes })
 		p.join(b)
 		b.takeIn(src)
 		held := b.store.Index.Packs.Sum().Live * leaf.BlockSize
 		local := b.local() * leaf.BlockSize
 		read := b.opt.Bucket.(*member).Stats().Read
 		whole := &countedPeer{peer: peer{a}}
-		c := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = whole, assembly })
+		c := p.node(src, 1, func(o *Options) { o.Peer, o.builderBytes = whole, builderBytes })
 		p.nodes = p.nodes[:2]
 		c.close()
 		c.open() // reopen without the object list
@@ -185,7 +185,7 @@ func TestJoinCrash(t *testing.T) {
 	src, a := joinable(t, p, seed)
 	rec := durabletest.New(t, seed)
 	rec.Stride = 12
-	b := p.node(src, 1, func(o *Options) { o.Peer, o.FS, o.assemblyBytes = &peer{a}, rec, 100<<10 })
+	b := p.node(src, 1, func(o *Options) { o.Peer, o.FS, o.builderBytes = &peer{a}, rec, 100<<10 })
 	b.fs = rec
 	b.close()
 	b.open()

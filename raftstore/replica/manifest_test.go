@@ -114,7 +114,7 @@ func TestPastOfNode(t *testing.T) {
 			src.addVolume(600<<10 + 512)
 
 			n := p.node(src, 0, func(o *Options) {
-				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
+				o.builderBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				o.LingerBytes = 1 << 40
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")

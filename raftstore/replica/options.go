@@ -137,7 +137,7 @@ func (o *Options) forIngest(storingFast func()) ingest.Options {
 		SmallPoints:   o.smallPoints,
 		LargePoints:   o.largePoints,
 		PoolSize:      o.poolSize,
-		AssemblyBytes: o.assemblyBytes,
+		BuilderBytes:  o.builderBytes,
 		FastWireBytes: o.fastWireBytes,
 	}
 }
@@ -149,7 +149,7 @@ const (
 	cacheMax      = 64 << 20 // limit for each cache; beyond it, the page cache does just as well
 
 	smallPointMemory = 8 << 20  // the point's wire pack, columns and blocks
-	largePointMemory = 32 << 20 // a wire pack, the decoder's copy sources and the assembly
+	largePointMemory = 32 << 20 // a wire pack, the decoder's copy sources and the point builder
 	helperMemory     = 6 << 20  // for each goroutine on a large point: a frame's columns, blocks and a builder
 	compactionMemory = 32 << 20 // the heads and references of a pack, and an encoder
 	compressorMemory = 5 << 20  // a further encoder, and its queued frames
@@ -167,7 +167,7 @@ type shares struct {
 	frameCacheBytes int64
 	indexCacheBytes int64
 	memTableBytes   int64
-	assemblyBytes   int64 // changed blocks of one point
+	builderBytes    int64 // changed blocks of one point
 	journalBytes    int64 // wire packs that wait for the journal; they take memory only during a burst
 	smallPoints     int   // points that are ingested at the same time
 	largePoints     int
@@ -188,5 +188,5 @@ func (s *shares) divide(memory int64, cores int) {
 	s.compressors = min(fit(memory/8, compressorMemory), compressorsMax)
 	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
 	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
-	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)
+	s.builderBytes = cmp.Or(s.builderBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)
 }

@@ -36,7 +36,7 @@ func (n *node) awaitIdle() {
 	}
 }
 
-// TestRandomEpochs ingests random epochs with an assembly buffer so small that most points are
+// TestRandomEpochs ingests random epochs with a point builder so small that most points are
 // written in parts. It forgets random points, branches from earlier ones, reopens, and compares
 // every retained point with the source.
 func TestRandomEpochs(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRandomEpochs(t *testing.T) {
 			src.addVolume(600<<10 + 512)
 
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
+				o.builderBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
 				if seed > 3 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
@@ -279,7 +279,7 @@ func TestCrash(t *testing.T) {
 		return now
 	}
 
-	n := newNode(t, rec, src, func(o *Options) { o.assemblyBytes, o.Workers = 30<<10, 1 })
+	n := newNode(t, rec, src, func(o *Options) { o.builderBytes, o.Workers = 30<<10, 1 })
 	rec.Start()
 
 	var keep []*sourcePoint

@@ -48,7 +48,7 @@ func TestRebuildIndex(t *testing.T) {
 			src.addVolume(600<<10 + 512)
 
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
+				o.builderBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}

@@ -77,7 +77,7 @@ func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 	fs, crashed := vfs.NewCrashableMem(), make(chan vfs.FS)
 	var n *node
 	n = newNode(t, fs, src, func(o *Options) {
-		o.assemblyBytes = 64 << 10
+		o.builderBytes = 64 << 10
 		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 			err := codec.Decode(ctx, read, to)
 			if len(src.points) == 2 {

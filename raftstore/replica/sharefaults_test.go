@@ -289,7 +289,7 @@ func TestReferenceReplacesEarlierFrameOfItsPoint(t *testing.T) {
 	b, content := a.sibling(), a.random(copyBytes)
 	var n *node
 	n = newNode(t, vfs.NewMem(), a, func(o *Options) {
-		o.assemblyBytes = 1
+		o.builderBytes = 1
 
 		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) (err error) {
 			if len(b.points) > 0 {

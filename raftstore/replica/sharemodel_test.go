@@ -246,7 +246,7 @@ func TestSharingModel(t *testing.T) {
 
 			m.node = newNode(t, vfs.NewMem(), src, func(o *Options) {
 				unthrottled(o)
-				o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
+				o.builderBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
 				if seed%4 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}

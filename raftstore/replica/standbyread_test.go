@@ -144,7 +144,7 @@ func TestStandbyDiskSparesTheStore(t *testing.T) {
 	c.shows(c.spec, second)
 }
 
-// A patched block is fetched once, not by both the decoder and the assembly.
+// A patched block is fetched once, not by both the decoder and the point builder.
 func TestOldBlockIsFetchedOnce(t *testing.T) {
 	c := newStandbyCase(t)
 	c.detachAll(t)

@@ -104,7 +104,7 @@ func (s *Port) Start(backend admin.Backend) error {
 
 	server, err := admin.New(admin.Options{
 		Backend:      backend,
-		Journal:      s.proc.Journal,
+		EventLog:     s.proc.EventLog,
 		Logger:       log,
 		Gate:         gate,
 		SSO:          provider,

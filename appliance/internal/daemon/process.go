@@ -24,7 +24,7 @@ import (
 )
 
 // Process holds what every component may know about the running role: its configuration, its phase,
-// and the event journal. The phase only advances: starting, ok, stopping. Fields that are set
+// and the event log. The phase only advances: starting, ok, stopping. Fields that are set
 // during the start, here and in other components, may be read by API calls only after CheckStarted
 // has succeeded.
 type Process struct {
@@ -36,7 +36,7 @@ type Process struct {
 	Memory   Memory
 	Disk     *fair.Disk // shares the I/O time of the data directory's disk
 	Log      *slog.Logger
-	Journal  *admin.Journal
+	EventLog *admin.EventLog
 	Started  time.Time
 	Clock    *wallclock.Clock
 	// Ballot returns the ballot that this gateway holds as the primary of a pair, or zero. It may
@@ -66,22 +66,22 @@ type Process struct {
 
 // NewProcess returns the state of a role that is starting. It divides the configured memory among
 // the components.
-func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallclock.Clock, journal *admin.Journal) (*Process, error) {
+func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallclock.Clock, eventLog *admin.EventLog) (*Process, error) {
 	budget, err := divideMemory(role, cfg, codec.MachineBytes())
 	if err != nil {
 		return nil, err
 	}
 
 	p := &Process{
-		Role:    role,
-		Config:  cfg,
-		Memory:  budget,
-		Disk:    fair.NewDisk(),
-		Log:     log,
-		Clock:   clock,
-		Journal: journal,
-		Started: time.Now(),
-		failed:  make(chan error, 4),
+		Role:     role,
+		Config:   cfg,
+		Memory:   budget,
+		Disk:     fair.NewDisk(),
+		Log:      log,
+		Clock:    clock,
+		EventLog: eventLog,
+		Started:  time.Now(),
+		failed:   make(chan error, 4),
 	}
 
 	p.mu.phase = api.HealthStarting
@@ -158,7 +158,7 @@ func (s *Process) StartProgress() (what string, p *api.Progress) {
 	return cmp.Or(s.mu.opening, "parts are being opened"), s.mu.progress
 }
 
-// Event publishes an event in the journal and the log.
+// Event publishes an event in the event log and the process's log.
 func (s *Process) Event(level, kind, text string) {
 	s.Publish(api.Event{Level: level, Kind: kind, Text: text})
 }
@@ -170,12 +170,12 @@ func (s *Process) EventsOf(group string) func(level, kind, text string) {
 	}
 }
 
-// Publish writes an event to the journal and the log.
-func (s *Process) Publish(e api.Event) { Publish(s.Journal, s.Log, e) }
+// Publish writes an event to the event log and the process's log.
+func (s *Process) Publish(e api.Event) { Publish(s.EventLog, s.Log, e) }
 
-// Publish writes an event to a journal and a log.
-func Publish(journal *admin.Journal, log *slog.Logger, e api.Event) {
-	journal.Publish(e)
+// Publish writes an event to an event log and a logger.
+func Publish(eventLog *admin.EventLog, log *slog.Logger, e api.Event) {
+	eventLog.Publish(e)
 	at := map[string]slog.Level{"info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError}[e.Level]
 	log.Log(context.Background(), at, shell.OneLine(e.Text), "event", e.Kind)
 }

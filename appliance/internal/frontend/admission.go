@@ -249,7 +249,7 @@ const (
 	refusalsMax  = 1024        // number of refusals that are remembered
 )
 
-// refusalFilter keeps clients that retry constantly from flooding the journal.
+// refusalFilter keeps clients that retry constantly from flooding the event log.
 type refusalFilter struct {
 	mu   sync.Mutex
 	told map[string]time.Time

@@ -72,9 +72,9 @@ func unstartedGroup(t *testing.T) *Group {
 
 	shared := &Shared{
 		Proc: &daemon.Process{
-			Config:  c,
-			Log:     slog.New(slog.DiscardHandler),
-			Journal: admin.NewJournal(),
+			Config:   c,
+			Log:      slog.New(slog.DiscardHandler),
+			EventLog: admin.NewEventLog(),
 		},
 		Owner: servedOwner{},
 	}

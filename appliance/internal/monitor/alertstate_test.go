@@ -20,10 +20,10 @@ import (
 // docs/formats/admin.md.
 func TestAlertStateFormat(t *testing.T) {
 	p := &daemon.Process{
-		Role:    api.RoleProvider,
-		Config:  config.Config{Data: t.TempDir()},
-		Log:     slog.New(slog.DiscardHandler),
-		Journal: admin.NewJournal(),
+		Role:     api.RoleProvider,
+		Config:   config.Config{Data: t.TempDir()},
+		Log:      slog.New(slog.DiscardHandler),
+		EventLog: admin.NewEventLog(),
 	}
 
 	a, path := &Alerter{proc: p, Sender: new(alerts.Sender)}, filepath.Join(p.Config.Data, daemon.AdminDir, alertsFile)

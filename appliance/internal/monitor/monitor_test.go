@@ -19,7 +19,7 @@ import (
 // The status, from which the metrics are made, has the name under which 0.1.0 reports a failed
 // disk.
 func TestStatusHasAlertAlias(t *testing.T) {
-	p := &daemon.Process{Config: config.Default(), Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}
+	p := &daemon.Process{Config: config.Default(), Log: slog.New(slog.DiscardHandler), EventLog: admin.NewEventLog()}
 	p.Config.Data = t.TempDir()
 	overview, a := New(p, nil, group.NewSet(p, nil), nil, "")
 	overview.Places = func(context.Context) []space.Place { return nil }

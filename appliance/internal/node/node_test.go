@@ -39,7 +39,7 @@ func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	p, node := &daemon.Process{Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, make(fullNode)
+	p, node := &daemon.Process{Log: slog.New(slog.DiscardHandler), EventLog: admin.NewEventLog()}, make(fullNode)
 	defer p.Closers.Close()
 
 	if err := awaitOwnNode(ctx, p, node); err != nil {

@@ -141,7 +141,7 @@ func (m *machine) attempt(ctx context.Context, c api.PlanCheck) error {
 	case api.CheckRun:
 		return m.checkCommand(ctx, c.Argument)
 	case api.CheckHook:
-		return m.Site.Hook(ctx, c.Argument, []string{"WEIR_PLAN=" + m.journal.current().Plan, "WEIR_RUN=" + m.id, "WEIR_RUN_KIND=" + m.kind,
+		return m.Site.Hook(ctx, c.Argument, []string{"WEIR_PLAN=" + m.runRecord.current().Plan, "WEIR_RUN=" + m.id, "WEIR_RUN_KIND=" + m.kind,
 			"WEIR_GROUP=" + m.plan.Group, "WEIR_DOMAIN=" + m.name, "WEIR_LIBVIRT_URI=" + m.host.uri})
 	}
 

@@ -1,8 +1,8 @@
 // Package planrun executes a run of a recovery plan: a drill, a move or a failover.
 //
-// The run (api.Run) is its own journal. [Engine.Execute] records each phase before it does the work
-// of that phase, and all of that work can be repeated, so a run that was interrupted at any moment
-// resumes from its latest record:
+// The run (api.Run) holds all of its own state. [Engine.Execute] records each phase before it does
+// the work of that phase, and all of that work can be repeated, so a run that was interrupted at
+// any moment resumes from its latest record:
 //
 //	preparing  the site provides the definition and the disks; for a drill it creates a clone
 //	starting   the domain is defined, and its QEMU process is started with the machine paused

@@ -77,11 +77,11 @@ type Engine struct {
 // execution is one call of Execute.
 type execution struct {
 	*Engine
-	id, kind string
-	journal  *journal
-	hosts    hostSet
-	network  drillnet.Switch // used only by a drill
-	slots    chan struct{}   // a semaphore for parallelOperations
+	id, kind  string
+	runRecord *runRecord
+	hosts     hostSet
+	network   drillnet.Switch // used only by a drill
+	slots     chan struct{}   // a semaphore for parallelOperations
 }
 
 // Execute continues a run until its state is done. A drill is kept for the requested time, and then
@@ -92,12 +92,12 @@ type execution struct {
 // then keep running, and Execute must be called again with the latest saved record.
 func (e *Engine) Execute(ctx context.Context, run api.Run) error {
 	x := &execution{
-		Engine:  e,
-		id:      run.ID,
-		kind:    run.Kind,
-		journal: newJournal(e.Store, run),
-		hosts:   newHostSet(e.Hypervisors),
-		slots:   make(chan struct{}, parallelOperations),
+		Engine:    e,
+		id:        run.ID,
+		kind:      run.Kind,
+		runRecord: newRunRecord(e.Store, run),
+		hosts:     newHostSet(e.Hypervisors),
+		slots:     make(chan struct{}, parallelOperations),
 	}
 	defer x.hosts.close()
 	defer x.network.Close()
@@ -108,14 +108,14 @@ func (e *Engine) Execute(ctx context.Context, run api.Run) error {
 
 	for {
 		var err error
-		switch run := x.journal.current(); run.State {
+		switch run := x.runRecord.current(); run.State {
 		case api.RunRunning:
 			if err = x.runSteps(ctx); err == nil {
 				err = x.conclude(ctx)
 			}
 		case api.RunKept:
 			if err = sleep(ctx, time.Until(run.KeepUntil)); err == nil {
-				err = x.journal.record(ctx, func(r *api.Run) { r.State = api.RunCleaning })
+				err = x.runRecord.save(ctx, func(r *api.Run) { r.State = api.RunCleaning })
 			}
 		case api.RunCleaning:
 			err = x.cleanUp(ctx)
@@ -132,7 +132,7 @@ func (e *Engine) Execute(ctx context.Context, run api.Run) error {
 }
 
 func (x *execution) runSteps(ctx context.Context) error {
-	machines := x.journal.current().Machines
+	machines := x.runRecord.current().Machines
 	for first := 0; first < len(machines); {
 		step, stepCtx := errgroup.WithContext(ctx)
 		next := first
@@ -148,7 +148,7 @@ func (x *execution) runSteps(ctx context.Context) error {
 		if err := step.Wait(); err != nil {
 			return err
 		}
-		if x.kind != api.RunFailover && slices.ContainsFunc(x.journal.current().Machines[first:next], failsRun) {
+		if x.kind != api.RunFailover && slices.ContainsFunc(x.runRecord.current().Machines[first:next], failsRun) {
 			break
 		}
 
@@ -179,7 +179,7 @@ func (x *execution) conclude(ctx context.Context) error {
 		return nil
 	})
 
-	return x.journal.record(ctx, func(r *api.Run) {
+	return x.runRecord.save(ctx, func(r *api.Run) {
 		r.Result, r.Ended, r.State = resultOf(r.Machines), ended, api.RunDone
 		if r.Kind != api.RunDrill {
 			return
@@ -224,7 +224,7 @@ func (x *execution) cleanUp(ctx context.Context) error {
 			return err
 		}
 	}
-	return x.journal.record(ctx, func(r *api.Run) { r.State = api.RunDone })
+	return x.runRecord.save(ctx, func(r *api.Run) { r.State = api.RunDone })
 }
 
 // reconnect attaches the running machines of a resumed drill to the new switch, if they already
@@ -242,7 +242,7 @@ func (x *execution) reconnect(ctx context.Context) {
 
 // eachMachine calls work for all machines in parallel, and returns all errors.
 func (x *execution) eachMachine(work func(*machine, api.RunMachine) error) error {
-	records := x.journal.current().Machines
+	records := x.runRecord.current().Machines
 	errs := make([]error, len(records))
 	var all sync.WaitGroup
 	for i, record := range records {

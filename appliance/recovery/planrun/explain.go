@@ -62,7 +62,7 @@ func (m *machine) observe(ctx context.Context, pingAgent bool) observation {
 		var active bool
 		o.addresses, active = m.network.Addresses(m.plan.Group)
 		o.silent = !active && len(m.prepared.Definition.NICs) > 0
-		o.laterSteps = slices.ContainsFunc(m.journal.current().Machines, func(r api.RunMachine) bool { return r.Step > m.plan.Step })
+		o.laterSteps = slices.ContainsFunc(m.runRecord.current().Machines, func(r api.RunMachine) bool { return r.Step > m.plan.Step })
 	}
 
 	return o

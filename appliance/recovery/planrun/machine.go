@@ -30,7 +30,7 @@ type machine struct {
 }
 
 func (x *execution) machine(index int) *machine {
-	records := x.journal.current().Machines
+	records := x.runRecord.current().Machines
 	var groups []string
 	for _, r := range records {
 		groups = append(groups, r.Group)
@@ -52,14 +52,14 @@ func (x *execution) machine(index int) *machine {
 	return m
 }
 
-func (m *machine) current() api.RunMachine { return m.journal.current().Machines[m.index] }
+func (m *machine) current() api.RunMachine { return m.runRecord.current().Machines[m.index] }
 
 func (m *machine) note(change func(*api.RunMachine)) {
-	m.journal.note(func(r *api.Run) { change(&r.Machines[m.index]) })
+	m.runRecord.note(func(r *api.Run) { change(&r.Machines[m.index]) })
 }
 
 func (m *machine) record(ctx context.Context, change func(*api.RunMachine)) error {
-	return m.journal.record(ctx, func(r *api.Run) { change(&r.Machines[m.index]) })
+	return m.runRecord.save(ctx, func(r *api.Run) { change(&r.Machines[m.index]) })
 }
 
 // warn adds a warning to the report, once.
@@ -253,7 +253,7 @@ func (m *machine) locate() (err error) {
 }
 
 func (m *machine) prepare(ctx context.Context) (err error) {
-	run := m.journal.current()
+	run := m.runRecord.current()
 	if m.prepared, err = m.Site.Prepare(ctx, run, run.Machines[m.index]); err != nil {
 		return err
 	}
@@ -401,7 +401,7 @@ func (m *machine) remove(ctx context.Context, record api.RunMachine) error {
 		}
 	}
 
-	if err := m.Site.Discard(ctx, m.journal.current(), record); err != nil {
+	if err := m.Site.Discard(ctx, m.runRecord.current(), record); err != nil {
 		return fmt.Errorf("deleting the clone of %s: %w", record.Group, err)
 	}
 	return m.record(ctx, func(r *api.RunMachine) { r.Phase = api.MachineRemoved })

@@ -16,7 +16,7 @@ import (
 )
 
 func (m *machine) networks() recoveryplan.NetworkMap {
-	run := m.journal.current()
+	run := m.runRecord.current()
 	return recoveryplan.NetworkMap{Bridges: run.Networks, Same: run.SameNetworks}
 }
 

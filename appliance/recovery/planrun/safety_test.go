@@ -26,18 +26,18 @@ func offlineNode(t *testing.T) *node {
 	return n
 }
 
-func TestJournalStopsAfterAnInterruption(t *testing.T) {
+func TestRunRecordStopsAfterAnInterruption(t *testing.T) {
 	n := offlineNode(t)
-	j, change := newJournal(n, api.Run{}), func(r *api.Run) { r.Result = api.ResultFailed }
+	record, change := newRunRecord(n, api.Run{}), func(r *api.Run) { r.Result = api.ResultFailed }
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 
-	if err := j.record(ended, change); err == nil || n.saves != 0 {
+	if err := record.save(ended, change); err == nil || n.saves != 0 {
 		t.Fatalf("after the end of the context: %v, %d saves", err, n.saves)
 	}
 
 	for _, n.crashes = range []bool{true, false} {
-		if err := j.record(t.Context(), change); !errors.Is(err, errCrash) || n.saves != 1 {
+		if err := record.save(t.Context(), change); !errors.Is(err, errCrash) || n.saves != 1 {
 			t.Fatalf("after a failed save: %v, %d saves", err, n.saves)
 		}
 	}

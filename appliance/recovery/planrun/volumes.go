@@ -52,7 +52,7 @@ func (m *machine) serveOrCheck(ctx context.Context) (VolumeResult, error) {
 		result, err := m.Volumes.CheckPoint(ctx, m.current())
 		return result, failed("Its recovery point is not usable", err)
 	}
-	result, err := m.Volumes.Serve(ctx, m.journal.current(), m.current())
+	result, err := m.Volumes.Serve(ctx, m.runRecord.current(), m.current())
 	if err == nil {
 		err = sleep(ctx, seconds(m.plan.WaitSeconds))
 	}

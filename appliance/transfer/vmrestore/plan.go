@@ -64,7 +64,7 @@ type job struct {
 	fetched  Prefetched
 	kept     map[string]vm.Written // from stampKept
 	saved    []Saved               // from saveFormerImages
-	journal  *Journal
+	undoLog  *UndoLog
 	session  *Session
 	headers  map[string]headers // by source
 	cleanups []func()

@@ -30,7 +30,7 @@ type revertedImage struct {
 
 // Rollback returns a guarded domain to one of the checkpoints, and removes the guard. It changes
 // nothing unless all images will have their hashes, and it can be repeated after an interruption.
-func (u *Journal) Rollback(ctx context.Context, t Target, c *Checkpoint) error {
+func (u *UndoLog) Rollback(ctx context.Context, t Target, c *Checkpoint) error {
 	key, err := logCipher(u.KeyFile)
 	if err != nil {
 		return err

@@ -33,11 +33,11 @@ func TestPreflight(t *testing.T) {
 	runCases(t, map[string]func(*rig){"start": missingResources, "saving": noSpaceToSave})
 }
 
-// journals returns a function that loads the committed journal, as a gateway does after a crash.
-func (r *rig) journals() func() *Journal {
+// undoLogs returns a function that loads the committed undo log, as a gateway does after a crash.
+func (r *rig) undoLogs() func() *UndoLog {
 	stored, saving := []byte("{}"), Saving{KeyFile: r.file("key", []byte("passphrase"))}
-	return func() *Journal {
-		u := &Journal{Saving: saving}
+	return func() *UndoLog {
+		u := &UndoLog{Saving: saving}
 		r.must(json.Unmarshal(stored, &u.Checkpoints))
 		u.Commit = func() (err error) {
 			stored, err = json.Marshal(u.Checkpoints)
@@ -47,15 +47,15 @@ func (r *rig) journals() func() *Journal {
 	}
 }
 
-func (r *rig) syncSaving(c disks, u *Journal, since Result) Result {
+func (r *rig) syncSaving(c disks, u *UndoLog, since Result) Result {
 	r.t.Helper()
-	result := r.sync(c, Options{Journal: u, Since: since})
+	result := r.sync(c, Options{UndoLog: u, Since: since})
 	r.must(u.Commit())
 	return result
 }
 
 func undoChanges(r *rig) {
-	original, load := content(1), r.journals()
+	original, load := content(1), r.undoLogs()
 	clear(original["hda"][1<<20:][:1<<19])
 	r.restore(original)
 	definition, c := r.definition(), content(1)
@@ -87,13 +87,13 @@ func undoChanges(r *rig) {
 }
 
 func releaseHalfWritten(r *rig) {
-	load := r.journals()
+	load := r.undoLogs()
 	first := r.syncSaving(content(1), load(), Result{})
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 
 	if _, err := Sync(ctx, r.target, r.commit(content(2)), Options{
-		Journal: load(),
+		UndoLog: load(),
 		Since:   first,
 		Progress: func(p api.Progress) {
 			if p.What == "restoring disk hdb" && p.Done > 0 {
@@ -115,7 +115,7 @@ func saveEncrypted(r *rig) {
 	r.Libvirt.Virsh(r.t, "secret-set-value", uuid, "--file", r.file("value", base64.StdEncoding.AppendEncode(nil, []byte("word"))))
 	r.Tool("qemu-img", "create", "--object=secret,id=s,data=word", "-f", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", r.Images[1], "2M")
 	r.edit(r.Images[1]+"'/>", r.Images[1]+"'/><encryption format='luks'><secret type='passphrase' uuid='"+uuid+"'/></encryption>")
-	unsent, u, plain := content(1), r.journals()(), filepath.Join(r.Scratch, "plain")
+	unsent, u, plain := content(1), r.undoLogs()(), filepath.Join(r.Scratch, "plain")
 	copy(unsent["hdb"], "confidential")
 	r.sync(unsent, Options{})
 	r.must(Release(r.t.Context(), r.target))
@@ -165,7 +165,7 @@ func missingResources(r *rig) {
 func noSpaceToSave(r *rig) {
 	testenv.NeedRoot(r.t, "to mount a small file system")
 	r.restore(content(1))
-	base, head, u := r.commit(content(1)), r.commit(content(2)), r.journals()()
+	base, head, u := r.commit(content(1)), r.commit(content(2)), r.undoLogs()()
 	r.target.Directory = filepath.Join(u.KeyFile, "below a file")
 
 	if _, err := InspectFailback(r.t.Context(), r.target, head, base.ID, u.Saving); !errors.Is(err, api.ErrConflict) {
@@ -180,5 +180,5 @@ func noSpaceToSave(r *rig) {
 		r.t.Errorf("the dry run with a small directory: %v", err)
 	}
 
-	r.wantRefusal(content(2), Options{Journal: u}, "saving the blocks")
+	r.wantRefusal(content(2), Options{UndoLog: u}, "saving the blocks")
 }

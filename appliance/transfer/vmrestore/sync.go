@@ -38,8 +38,8 @@ type Options struct {
 	Session *Session
 	// Recheck compares those disks in full that can change without a trace on this host.
 	Recheck bool
-	// Journal saves all that is overwritten.
-	Journal *Journal
+	// UndoLog saves all that is overwritten.
+	UndoLog *UndoLog
 	// Salvage accepts zeroes in place of lost blocks.
 	Salvage  bool
 	Progress func(api.Progress)
@@ -90,7 +90,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	opt.Session.mu.Lock()
 	defer opt.Session.mu.Unlock()
 
-	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, journal: opt.Journal, fetched: opt.Fetched}
+	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, undoLog: opt.UndoLog, fetched: opt.Fetched}
 	defer j.close()
 
 	if err := j.plan(ctx); err != nil {
@@ -107,7 +107,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err := j.checkConfirmed(); err != nil {
 		return Result{}, err
 	}
-	if err := j.journal.begin(j); err != nil {
+	if err := j.undoLog.begin(j); err != nil {
 		return Result{}, err
 	}
 
@@ -124,7 +124,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 		err = j.preparePlatform(opt)
 	}
 	if err == nil {
-		err = j.journal.preserve(ctx, j, j.disks, opt.Progress)
+		err = j.undoLog.preserve(ctx, j, j.disks, opt.Progress)
 	}
 	if err == nil {
 		err = j.saveFormerImages(ctx, changing, opt.Progress)
@@ -379,7 +379,7 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 	if err := d.compareAll(ctx, image, progress); err != nil {
 		return err
 	}
-	if err := j.journal.preserve(ctx, j, []*disk{d}, progress); err != nil {
+	if err := j.undoLog.preserve(ctx, j, []*disk{d}, progress); err != nil {
 		return err
 	}
 	return d.apply(ctx, image, false, progress)
@@ -467,7 +467,7 @@ func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result,
 	if err := opt.checkLost(r.Lost); err != nil {
 		return r, err
 	}
-	return r, j.journal.advance(j)
+	return r, j.undoLog.advance(j)
 }
 
 // syncFile syncs a file or a directory. It skips one that a file server denies to this process,

@@ -136,8 +136,8 @@ func (c Components) ensureKey(p failback.Permit) error {
 	return c.Proc.Files.Replace(path, []byte(rand.Text()+rand.Text()))
 }
 
-func (c Components) journalOf(p failback.Permit, r *imageRecord) *vmrestore.Journal {
-	return &vmrestore.Journal{
+func (c Components) undoLogOf(p failback.Permit, r *imageRecord) *vmrestore.UndoLog {
+	return &vmrestore.UndoLog{
 		Checkpoints: &r.Checkpoints,
 		Saving:      c.savingOf(p),
 		Commit:      func() error { return store(c.Proc, p.Group, imagesFile, *r) },
@@ -278,7 +278,7 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	r, superseded := state.record, state.record.Latest
 	content.Domain = cmp.Or(r.Domain, content.Domain)
 
-	if opt.Stamp, opt.Session, opt.Journal = r.Stamp, &state.session, s.journalOf(p, r); sighted == r.Sighted {
+	if opt.Stamp, opt.Session, opt.UndoLog = r.Stamp, &state.session, s.undoLogOf(p, r); sighted == r.Sighted {
 		opt.Since = r.Synced
 	} else {
 		state.session.Close() // QEMU has cached the metadata of the images
@@ -293,7 +293,7 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	}
 
 	r.Synced, r.Time, r.Sighted = result, describe.Time(info.GetTime()), sighted
-	if err := opt.Journal.Commit(); err != nil {
+	if err := opt.UndoLog.Commit(); err != nil {
 		return err
 	}
 

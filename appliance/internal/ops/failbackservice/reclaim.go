@@ -217,7 +217,7 @@ func (s *images) reclaim(ctx context.Context, p failback.Permit, kind string, on
 
 	if err == nil && c != nil {
 		r.Synced = vmrestore.Result{}
-		err = s.journalOf(p, &r).Rollback(ctx, s.targetOf(p), c)
+		err = s.undoLogOf(p, &r).Rollback(ctx, s.targetOf(p), c)
 	}
 
 	if err == nil && online {

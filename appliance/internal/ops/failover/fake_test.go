@@ -76,7 +76,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 				CertName: "p1",
 				Config:   config.Config{Data: t.TempDir()},
 				Log:      slog.New(slog.DiscardHandler),
-				Journal:  admin.NewJournal(),
+				EventLog: admin.NewEventLog(),
 			}, s, s, nil, gate.New(""))
 
 			s.space = func(string) reserve.Space { return reserve.Space{} }

@@ -23,9 +23,9 @@ func TestHeldWritesEndAtStop(t *testing.T) {
 	c.Data, c.LogBudget = t.TempDir(), 256<<20
 
 	shared := group.NewShared(&daemon.Process{
-		Config:  c,
-		Log:     slog.New(slog.DiscardHandler),
-		Journal: admin.NewJournal(),
+		Config:   c,
+		Log:      slog.New(slog.DiscardHandler),
+		EventLog: admin.NewEventLog(),
 	}, nil, nil, nil, nil, nil)
 
 	if err := shared.Open(); err != nil {

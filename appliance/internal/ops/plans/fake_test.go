@@ -73,7 +73,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 				Role:     api.RoleProvider,
 				CertName: "p1",
 				Log:      slog.New(slog.DiscardHandler),
-				Journal:  admin.NewJournal(),
+				EventLog: admin.NewEventLog(),
 				Config:   config.Config{Data: dir, Hypervisors: map[string]config.Hypervisor{"kvm1": {Libvirt: "qemu:///session?socket=" + filepath.Join(dir, "none")}}},
 			}
 

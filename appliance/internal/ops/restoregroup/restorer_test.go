@@ -112,9 +112,9 @@ func mainHome(t *testing.T, dir string) *group.Home {
 	c.Data, c.LogBudget = dir, 256<<20
 
 	shared := group.NewShared(&daemon.Process{
-		Config:  c,
-		Log:     slog.New(slog.DiscardHandler),
-		Journal: admin.NewJournal(),
+		Config:   c,
+		Log:      slog.New(slog.DiscardHandler),
+		EventLog: admin.NewEventLog(),
 	}, nil, nil, nil, nil, nil)
 
 	if err := shared.Open(); err != nil {

@@ -1,435 +1,187 @@
 package ingest
 
 import (
-	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
+	"io"
 
-	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/journal"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
-	"github.com/weirstor/weir/target"
 )
 
-// blockPool holds buffers for changed blocks.
-var blockPool = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
+// Progress is the state of an assembly.
+type Progress struct {
+	Storing     bool  // false while the changes are replayed
+	Done, Total int64 // bytes of the present phase
+}
 
-// assembly merges the chunks of one point into whole blocks. Whenever it holds
-// Options.AssemblyBytes, it writes the blocks to the store and the index and continues empty. They
-// are invisible to readers until commit. It is not safe for concurrent use.
+// Assembled is a point of the journal that is in the index.
+type Assembled struct {
+	Commit []byte // canonical encoding
+	Time   int64
+
+	HasMachine bool // false if the journal has lost the machine definition
+	Machine    string
+}
+
+// assembly replays the journal up to one point, and adds that point between two stored ones.
 type assembly struct {
-	s      *store.Store
-	opt    *Options
-	e      group.Entry
-	point  ident.Point
-	base   *store.Point // nil if the point builds on an empty group
-	newest *store.Point // the group's newest point before this one; nil if there is none
-	intake *index.PointWriter
-	reader *index.Reader
+	*Backfiller
+	g      *group.Group
+	number uint64
+	commit *chain.Commit // nil if only the journal knows it
+	owner  ident.UUID    // of the pins
+	report func(Progress)
 
-	volumes map[ident.VolumeID]*newVolume
-	order   []*newVolume // sorted by volume number
-	bytes   int64        // memory taken by changed blocks
+	// fallback stores the point if the journal cannot supply it. It may be nil.
+	fallback func(context.Context, *assembly) error
 
-	locator    *cloud.Locator // finds blocks that are already in the bucket; may be nil
-	lost       lostBlocks
-	lane       group.Lane
-	changes    int64       // total size of the chunks so far
-	announced  int64       // the part of changes that was known when the lane was chosen
-	pool       *workerPool // nil in the small lane
-	fast       bool        // frames get light compression
-	outOfSpace bool        // the previous attempt failed because the disk was full
-	linked     bool        // a bulk pack was linked into the store
-	encrypter  *keys.Encrypter
-	batches    []*batch // not stored yet; the last one is being filled
-	appended   []storepack.Batch
+	before *store.Point // the stored point to start from; nil if there is none
+	next   *index.Point // nil if the point is stored already, and is therefore before
 }
 
-// newVolume is one volume of the point.
-type newVolume struct {
-	id      ident.VolumeID
-	number  uint32
-	size    int64
-	oldSize int64      // size at the base point; 0 if that lacks the volume
-	state   leaf.State // state hash of the content written so far
-	want    leaf.State
-	blocks  map[uint64]*newBlock
-	touched touchedRanges // ranges that the point changes, for error messages
-	old     *store.View   // content at the base point; nil if that lacks the volume
+// run stores the point, and leaves it pinned. The caller must call release, also after an error.
+func (a *assembly) run(ctx context.Context) (out Assembled, err error) {
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+	case <-ctx.Done():
+		return out, ctx.Err()
+	}
 
-	poison poisonChange
+	a.g.Exclusive(func() { err = a.pinNeighbours() })
+	if err != nil {
+		return out, err
+	}
+
+	out, err = a.fromJournal(ctx)
+	notInJournal := errors.Is(err, journal.ErrAbsent) || errors.Is(err, journal.ErrDamaged)
+	if notInJournal && a.fallback != nil {
+		err = a.fallback(ctx, a)
+	}
+
+	a.s.NoteDamage(err)
+	a.g.Pin(a.owner, []uint64{a.number})
+	return out, err
 }
 
-// newBlock is the content of one block at the new point.
-type newBlock struct {
-	data   *[leaf.BlockSize]byte // nil for a zero block
-	class  classify.Class
-	remote *index.Block // if not nil, the block's location in the bucket or in a missing pack; data is then nil
+// release lets the point be forgotten, unless the cluster retains it.
+func (a *assembly) release() {
+	a.g.Unpin(a.owner)
+	a.g.Recheck(a.number)
 }
 
-// newAssembly starts to ingest a point on top of base. newest is the group's newest point.
-func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*assembly, error) {
-	a := &assembly{
-		s:       in.s,
-		opt:     in.opt,
-		lane:    l,
-		e:       e,
-		point:   p,
-		base:    base,
-		newest:  newest,
-		volumes: map[ident.VolumeID]*newVolume{},
-	}
-
-	if l == group.Large {
-		a.pool = in.pool
-	}
-
-	var err error
-	if a.encrypter, err = in.s.Opt.Keys.Encrypter(in.s.Ctx, p.Group); err != nil {
-		return nil, err
-	}
-	if a.intake, err = in.s.Index.Begin(p.Group, e.Number); err != nil {
-		return nil, err
-	}
-	if err = a.addVolumes(newest); err == nil {
-		err = a.branch(newest)
-	}
-	if err == nil && a.reader == nil {
-		a.reader, err = in.s.Index.NewReader()
-	}
-	if err == nil {
-		err = a.growTails()
+// pinNeighbours sets before and next. The caller holds the work lock, so that they cannot be
+// forgotten before they are pinned.
+func (a *assembly) pinNeighbours() error {
+	pins := []uint64{a.number}
+	before, err := a.s.Index.Points.Point(a.g.ID(), a.number)
+	if store.IsNoPoint(err) {
+		before, a.next, err = a.s.Index.Neighbours(a.g.ID(), a.number)
 	}
 	if err != nil {
-		return nil, errors.Join(err, a.abort())
+		return store.MapNoPoint(err)
 	}
-	return a, nil
-}
-
-// addVolumes sets up the volumes of the commit. A volume that exists at the base point continues
-// from there, and any other starts empty. A volume that exists at the base point but not at the
-// newest point gets a new number, because the history of its old number has ended.
-func (a *assembly) addVolumes(newest *store.Point) error {
-	for i := range a.e.Commit.Volumes {
-		c := &a.e.Commit.Volumes[i]
-		v := &newVolume{id: c.Volume, size: c.Size, want: c.State, blocks: map[uint64]*newBlock{}}
-		if a.base != nil {
-			if old := a.base.Find(c.Volume); old != nil {
-				v.number, v.oldSize, v.state = old.Number, old.Size, a.base.State(c.Volume).State
-				v.old = a.s.View(old, a.base.Number)
-			}
-		}
-
-		if v.size < v.oldSize {
-			return fmt.Errorf("%w: point %v: volume %s has shrunk from %d to %d bytes", store.ErrMismatch, a.point, v.id,
-				v.oldSize, v.size)
-		}
-
-		if v.old == nil || newest.Find(v.id) == nil || newest.Find(v.id).Number != v.number {
-			n, err := a.s.Index.Volumes.NewNumber()
-			if err != nil {
-				return err
-			}
-			v.number = n
-		}
-
-		a.volumes[v.id] = v
-		a.order = append(a.order, v)
+	if a.next != nil {
+		pins = append(pins, a.next.Number)
 	}
 
-	slices.SortFunc(a.order, func(v, w *newVolume) int { return int(v.number) - int(w.number) })
-	return nil
-}
-
-// growTails marks the short last block of a grown volume as changed, because its leaf now covers
-// more bytes.
-func (a *assembly) growTails() error {
-	for _, v := range a.order {
-		if v.size == v.oldSize || v.oldSize%leaf.BlockSize == 0 {
-			continue
-		}
-		b, err := a.block(v, uint64(v.oldSize/leaf.BlockSize), false)
-		if store.IsDamage(err) && a.e.Commit.IsResync() { // the commit has the block, or else the state hash will differ
-			b, err = a.block(v, uint64(v.oldSize/leaf.BlockSize), true)
-		}
-		if err != nil {
-			return err
-		}
-		b.class = classify.SmallData
+	if before != nil {
+		pins = append(pins, before.Number)
+		a.before, err = store.NewPoint(before)
 	}
 
-	return nil
-}
-
-// old implements codec.Target.Old.
-func (a *assembly) old(id ident.VolumeID) codec.View {
-	if a.base != nil && !a.e.Commit.IsResync() {
-		if old := a.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
-			return &baseView{a: a, view: a.s.View(old, a.base.Number).WithStandby(a.point.Group, id).ForIngestion().ForManyCalls()}
-		}
-	}
-	return nil
-}
-
-// size implements codec.Target.Size.
-func (a *assembly) size(id ident.VolumeID) int64 {
-	if v := a.volumes[id]; v != nil {
-		return v.size
-	}
-	return 0
-}
-
-// emit implements codec.Target.Emit.
-func (a *assembly) emit(c codec.Chunk) error {
-	v := a.volumes[c.Volume]
-	if v == nil {
-		return fmt.Errorf("%w: point %v has a chunk of volume %s, which it does not list", store.ErrMismatch, a.point, c.Volume)
-	}
-	if err := target.CheckRange(c.Off, c.Len, v.size); err != nil {
-		return fmt.Errorf("point %v: chunk of volume %s: %w", a.point, c.Volume, err)
-	}
-	if c.Unchanged {
-		return nil
-	}
-
-	a.changes += c.Len
-	if a.lane == group.Small && a.changes-a.announced > SmallChangeBytes {
-		return errLarge
-	}
-
-	v.touched.add(c.Off, c.Len)
-	if c.Zero {
-		return a.zero(v, c)
-	}
-	if int64(len(c.Data)) != c.Len {
-		return fmt.Errorf("point %v: chunk of %d bytes has %d bytes of data", a.point, c.Len, len(c.Data))
-	}
-
-	off, data := c.Off, c.Data
-	if c.Whole != nil && !a.e.Commit.IsResync() { // the decoder has the old content already, except for a resync
-		off -= off % leaf.BlockSize
-		data = c.Whole[:min(int64(len(c.Whole)), v.size-off)]
-	}
-
-	for len(data) > 0 {
-		at := int(off % leaf.BlockSize)
-		n := min(len(data), leaf.BlockSize-at)
-		b, err := a.block(v, uint64(off/leaf.BlockSize), at == 0 && (n == leaf.BlockSize || off+int64(n) == v.size))
-		if err != nil {
-			return err
-		}
-		a.fill(b, n == leaf.BlockSize)
-		copy(b.data[at:], data[:n])
-		b.class = max(b.class, c.Class)
-		off, data = off+int64(n), data[n:]
-	}
-
-	return a.flushIfFull()
-}
-
-// flushIfFull writes the blocks out if they have reached the memory limit.
-func (a *assembly) flushIfFull() error {
-	if a.bytes < a.opt.AssemblyBytes {
-		return nil
-	}
-	if err := a.write(); err != nil {
-		return err
-	}
-	return a.flush()
-}
-
-// fill allocates the buffer of a zero block. If whole is set, the caller overwrites all of it, so
-// it is not cleared.
-func (a *assembly) fill(b *newBlock, whole bool) {
-	if b.data == nil {
-		b.data = blockPool.Get().(*[leaf.BlockSize]byte)
-		if !whole {
-			clear(b.data[:])
-		}
-		a.bytes += leaf.BlockSize
-	}
-}
-
-// block returns a block of the assembly, loading its current content if necessary. With fresh, the
-// old content is not loaded.
-func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) {
-	b := v.blocks[i]
-	if b != nil {
-		return b, nil
-	}
-
-	b = &newBlock{}
-	if !fresh {
-		var s index.Slot
-		if _, err := a.reader.Lookup(v.number, i/index.SlotBlocks, a.e.Number, &s); err != nil {
-			return nil, err
-		}
-		if k := int(i % index.SlotBlocks); !s[k].IsZero() {
-			a.fill(b, true)
-			if err := a.s.ReadSlot(&s, b.data[:], k*leaf.BlockSize, int64(i)*leaf.BlockSize); err != nil {
-				return nil, err
-			}
-		}
-	}
-
-	v.blocks[i] = b
-	a.bytes += blockCost
-	return b, nil
-}
-
-// blockCost is the memory overhead of one block, apart from its content.
-const blockCost = 96
-
-// zero zeroes a range. It skips blocks that are already zero, so discarding a large empty range is
-// cheap.
-func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
-	end := c.Off + c.Len
-	first := (c.Off + leaf.BlockSize - 1) / leaf.BlockSize // the first whole block
-	last := end / leaf.BlockSize                           // the block after the last whole one
-	if end == v.size {
-		last = (end + leaf.BlockSize - 1) / leaf.BlockSize
-	}
-	if last <= first {
-		return a.zeroPart(v, c.Off, end, c.Class)
-	}
-	if err := a.zeroPart(v, c.Off, first*leaf.BlockSize, c.Class); err != nil {
-		return err
-	}
-	if err := a.zeroPart(v, min(last*leaf.BlockSize, end), end, c.Class); err != nil {
-		return err
-	}
-	return a.zeroBlocks(v, uint64(first), uint64(last))
-}
-
-// zeroPart zeroes the bytes from off to end, which lie in one block or on both sides of one block
-// boundary.
-func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) error {
-	for off < end {
-		at := off % leaf.BlockSize
-		n := min(end-off, leaf.BlockSize-at)
-		b, err := a.block(v, uint64(off/leaf.BlockSize), false)
-		if err != nil {
-			return err
-		}
-		if b.data != nil {
-			clear(b.data[at : at+n])
-			b.class = max(b.class, class)
-		}
-		off += n
-	}
-
-	return nil
-}
-
-// zeroBlocks zeroes whole blocks, both in the assembly and where the index has content.
-func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
-	if uint64(len(v.blocks)) < last-first {
-		for i, b := range v.blocks {
-			if i >= first && i < last {
-				a.clear(b)
-			}
-		}
-	} else {
-		for i := first; i < last; i++ {
-			a.clear(v.blocks[i])
-		}
-	}
-
-	var s index.Slot
-	slot, ok, err := a.reader.Next(v.number, first/index.SlotBlocks, a.e.Number, &s)
-	for ; ok && err == nil && slot*index.SlotBlocks < last; slot, ok, err = a.reader.Next(v.number, slot+1, a.e.Number, &s) {
-		for j := range s {
-			i := slot*index.SlotBlocks + uint64(j)
-			if i >= first && i < last && !s[j].IsZero() && v.blocks[i] == nil {
-				v.blocks[i] = &newBlock{}
-				a.bytes += blockCost
-			}
-		}
-		if err := a.flushIfFull(); err != nil {
-			return err
-		}
-	}
-
-	if err != nil {
-		return err
-	}
-	return a.flushIfFull()
-}
-
-// clear turns b into a zero block. b may be nil.
-func (a *assembly) clear(b *newBlock) {
-	if b != nil && b.data != nil {
-		blockPool.Put(b.data)
-		*b = newBlock{}
-		a.bytes -= leaf.BlockSize
-	}
-}
-
-// flush writes the pending entries to the index, and opens a new reader that sees them.
-func (a *assembly) flush() error {
-	if err := a.intake.Flush(); err != nil {
-		return err
-	}
-	if err := a.reader.Close(); err != nil {
-		return err
-	}
-	var err error
-	a.reader, err = a.s.Index.NewReader()
+	a.g.Pin(a.owner, pins)
 	return err
 }
 
-// abort removes everything that was written for the point. Packs that contain nothing else are
-// queued for deletion. If they stayed, the next start would find a complete point in them that the
-// index does not know.
-func (a *assembly) abort() error {
-	for _, b := range a.appended {
-		a.s.Index.Packs.PutDead(b.Pack())
+func (a *assembly) fromJournal(ctx context.Context) (out Assembled, err error) {
+	if a.before == nil {
+		return out, journal.ErrAbsent
 	}
 
-	a.end()
-	err := a.intake.Abort()
-	if a.reader != nil {
-		err = errors.Join(err, a.reader.Close())
-	}
+	r, err := a.journal.OpenReplay(a.before, a.number)
 	if err != nil {
-		return fmt.Errorf("rolling back the ingestion of point %v: %w", a.point, err)
+		return out, err
 	}
-	return nil
+	defer r.Close()
+
+	out = Assembled{Commit: a.before.Commit, Time: r.Point.Time}
+	out.Machine, out.HasMachine = r.Machine()
+	if a.next == nil {
+		return out, nil
+	}
+
+	o, err := newOverlay(a.s, a.before)
+	if err != nil {
+		return out, err
+	}
+	defer o.close()
+
+	c, err := a.replay(ctx, r, o)
+	if err != nil {
+		return out, err
+	}
+	if a.commit != nil && c.Point() != a.commit.Point() {
+		return out, journal.ErrAbsent
+	}
+
+	out.Commit = c.Encode()
+	return out, a.insert(ctx, o, c)
 }
 
-// end releases the appended frames and the block buffers.
-func (a *assembly) end() {
-	for _, b := range a.appended {
-		b.Release()
-	}
-
-	a.appended = nil
-
-	for _, v := range a.order {
-		for b := range maps.Values(v.blocks) {
-			if b.data != nil {
-				blockPool.Put(b.data)
-			}
+// replay decodes all commits of r into the overlay, and returns the last one.
+func (a *assembly) replay(ctx context.Context, r *journal.Replay, o *overlay) (*chain.Commit, error) {
+	last, previous := a.before.Decoded, a.before.Point.Point
+	progress := Progress{Total: r.Point.Bytes}
+	for {
+		a.report(progress)
+		c, changed, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return last, nil
 		}
-		v.blocks = nil
+		if err != nil {
+			return nil, err
+		}
+		if c.Previous != previous {
+			return nil, r.Reject(fmt.Errorf("it builds on %v instead of %v", c.Previous, previous))
+		}
+		if err := o.begin(c); err != nil {
+			return nil, err
+		}
+
+		err = a.opt.Decode(ctx, r.Pack, o.target(c))
+		if errors.Is(err, codec.ErrCorrupt) && !errors.Is(err, journal.ErrDamaged) {
+			err = r.Reject(err)
+		}
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+
+		o.finish()
+		last, previous = c, c.Point()
+		progress.Done += changed
 	}
 }
 
-// sameContent reports whether the stored block k contains data.
-func (a *assembly) sameContent(k *index.Block, data []byte) (bool, error) {
-	old, err := a.s.BlockData(k)
-	if err != nil {
-		return false, err
+func (a *assembly) insert(ctx context.Context, o *overlay, c *chain.Commit) error {
+	// The base of the record is the preceding number. With any other, a rebuild would derive the
+	// later points from that base.
+	p := &index.Point{Point: c.Point(), Number: a.number, Base: a.number - 1, Commit: c.Encode()}
+	for _, v := range c.Volumes {
+		p.Volumes = append(p.Volumes, index.Volume{ID: v.Volume, Size: v.Size})
 	}
-	return bytes.Equal(old[:len(data)], data), nil
+	n := &inserter{s: a.s, g: a.g, overlay: o, commit: c, point: p}
+	n.report = func(done, total int64) { a.report(Progress{Storing: true, Done: done, Total: total}) }
+	var before *index.Point
+	if a.before != nil {
+		before = a.before.Point
+	}
+	return n.run(ctx, before, a.next)
 }

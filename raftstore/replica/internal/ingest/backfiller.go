@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -25,14 +26,16 @@ const (
 // succeed.
 var gapRetry = backoff.Policy{First: 2 * time.Second, Max: 10 * time.Minute}
 
-// Backfiller adds points between stored ones, one at a time. It takes a group's work lock only to
-// write entries, so ingestion continues meanwhile. It is safe for concurrent use.
+// Backfiller fills gaps, which are retained points that the node lacks. It also runs the assemblies
+// that users request, because points are added between stored ones only one at a time. It takes a
+// group's work lock only to write entries, so ingestion continues meanwhile. It is safe for
+// concurrent use.
 type Backfiller struct {
 	s       *store.Store
 	groups  *group.Table
 	journal *journal.Journal
 	opt     Options
-	turn    chan struct{} // held by the running backfill
+	turn    chan struct{} // held by the running assembly
 	gaps    chan struct{} // has a buffer of one
 	running sync.WaitGroup
 
@@ -45,7 +48,7 @@ type assemblyKey struct {
 	number uint64
 }
 
-// assemblyJob is a backfill that a caller waits for.
+// assemblyJob is an assembly that a caller waits for.
 type assemblyJob struct {
 	lease    *time.Timer // cancels the job
 	cancel   context.CancelFunc
@@ -125,7 +128,7 @@ func (b *Backfiller) startOrExtend(g *group.Group, key assemblyKey) *assemblyJob
 	job.lease = time.AfterFunc(assemblyLease, cancel)
 	b.jobs[key] = job
 
-	work := &backfill{Backfiller: b, g: g, number: key.number, owner: ident.NewUUID()}
+	work := &assembly{Backfiller: b, g: g, number: key.number, owner: ident.NewUUID()}
 	work.report = func(p Progress) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -225,19 +228,21 @@ func (b *Backfiller) fillGaps(ctx context.Context) (all bool) {
 	return all
 }
 
+// fillGap assembles the point of e from the journal, or else copies it from a peer.
 func (b *Backfiller) fillGap(ctx context.Context, g *group.Group, e group.Entry) error {
 	e, err := e.WithCommit()
 	if err != nil {
 		return err
 	}
 
-	work := &backfill{
+	work := &assembly{
 		Backfiller: b,
 		g:          g,
 		number:     e.Number,
 		commit:     e.Commit,
 		owner:      ident.NewUUID(),
 		report:     func(Progress) {},
+		fallback:   backfillFromPeer,
 	}
 
 	if _, err := work.run(ctx); err != nil {
@@ -248,4 +253,46 @@ func (b *Backfiller) fillGap(ctx context.Context, g *group.Group, e group.Entry)
 
 	work.release()
 	return nil
+}
+
+// backfillFromPeer copies the point that a could not find in the journal from another replica.
+func backfillFromPeer(ctx context.Context, a *assembly) error {
+	if a.next == nil {
+		return nil
+	}
+	if a.opt.Peer == nil {
+		return store.ErrNoReplica
+	}
+
+	o, err := newOverlay(a.s, a.before)
+	if err != nil {
+		return err
+	}
+	defer o.close()
+
+	if err := o.begin(a.commit); err != nil {
+		return err
+	}
+
+	for _, v := range a.commit.Volumes {
+		c := &comparison{
+			to:    o,
+			v:     &newVolume{id: v.Volume, size: v.Size},
+			peer:  a.opt.Peer,
+			point: a.commit.Point(),
+			log:   a.s.Opt.Logger,
+		}
+
+		if old := o.next[v.Volume].base; old != nil {
+			c.v.old, c.v.oldSize = old, old.Size()
+			c.since = a.before.Point.Point
+		}
+
+		if err := c.run(ctx); err != nil {
+			return fmt.Errorf("copy volume %s of point %v: %w", v.Volume, c.point, err)
+		}
+	}
+
+	o.finish()
+	return a.insert(ctx, o, a.commit)
 }

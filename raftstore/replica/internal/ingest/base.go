@@ -14,104 +14,104 @@ import (
 // branch prepares a point whose base is not the newest point. The retained points of the abandoned
 // timeline stay readable, so the new point starts with explicit entries for every slot in which the
 // base differs from the newest point.
-func (a *assembly) branch(newest *store.Point) error {
-	if newest == nil || a.base == nil || newest.Number == a.base.Number {
+func (pb *pointBuilder) branch(newest *store.Point) error {
+	if newest == nil || pb.base == nil || newest.Number == pb.base.Number {
 		return nil
 	}
 
 	var err error
-	if a.reader, err = a.s.Index.NewReader(); err != nil {
+	if pb.reader, err = pb.s.Index.NewReader(); err != nil {
 		return err
 	}
 
-	for _, v := range a.order {
+	for _, v := range pb.order {
 		switch {
 		case v.old == nil:
 			continue
 		case v.old.Volume() == v.number:
-			err = a.revert(v, newest.Number)
+			err = pb.revert(v, newest.Number)
 		default:
-			err = a.adopt(v)
+			err = pb.adopt(v)
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	return a.flush()
+	return pb.flush()
 }
 
 // revert restores the base point's entries for the slots that later points have changed. It stores
 // their zero blocks again for a rebuild of the index, because the earlier records of them end with
 // the base point.
-func (a *assembly) revert(v *newVolume, newest uint64) error {
-	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
+func (pb *pointBuilder) revert(v *newVolume, newest uint64) error {
+	slots, err := pb.s.Index.Changed(v.number, pb.base.Number, newest)
 	if err != nil {
 		return err
 	}
 
 	var older, now index.Slot
-	zeroes := storepack.Builder{Encrypter: a.encrypter, Bulk: true}
-	zeroes.Start(v.number, a.e.Number)
+	zeroes := storepack.Builder{Encrypter: pb.encrypter, Bulk: true}
+	zeroes.Start(v.number, pb.e.Number)
 
 	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
-		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
+		if _, err := pb.reader.Lookup(v.number, slot, newest, &older); err != nil {
 			return err
 		}
-		if _, err := a.reader.Lookup(v.number, slot, a.base.Number, &now); err != nil {
+		if _, err := pb.reader.Lookup(v.number, slot, pb.base.Number, &now); err != nil {
 			return err
 		}
 		if older == now {
 			continue
 		}
-		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+		if err := pb.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
 			return err
 		}
 
 		zeroes.AddZeroes(slot, ^now.Mask())
 		if zeroes.Len() >= store.BatchBytes {
-			if err := a.appendZeroes(&zeroes); err != nil {
+			if err := pb.appendZeroes(&zeroes); err != nil {
 				return err
 			}
 		}
 	}
 
-	return a.appendZeroes(&zeroes)
+	return pb.appendZeroes(&zeroes)
 }
 
-func (a *assembly) appendZeroes(b *storepack.Builder) error {
+func (pb *pointBuilder) appendZeroes(b *storepack.Builder) error {
 	if b.Empty() {
 		return nil
 	}
-	_, batch, err := a.s.PackStore.Append(b)
+	_, batch, err := pb.s.PackStore.Append(b)
 	if err != nil {
 		return err
 	}
-	a.appended = append(a.appended, batch)
-	return a.s.Index.Packs.Register(batch.Pack())
+	pb.appended = append(pb.appended, batch)
+	return pb.s.Index.Packs.Register(batch.Pack())
 }
 
 // adopt copies the entries of a volume that the newest point lacks to the volume's new number.
-func (a *assembly) adopt(v *newVolume) error {
+func (pb *pointBuilder) adopt(v *newVolume) error {
 	var none, s index.Slot
-	slot, ok, err := a.reader.Next(v.old.Volume(), 0, a.base.Number, &s)
-	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.Volume(), slot+1, a.base.Number, &s) {
+	slot, ok, err := pb.reader.Next(v.old.Volume(), 0, pb.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = pb.reader.Next(v.old.Volume(), slot+1, pb.base.Number, &s) {
 		if s == none {
 			continue
 		}
-		if err := a.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+		if err := pb.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// baseView presents a volume at the assembly's base point to the decoder. It reads from a standby
-// disk where it can.
+// baseView presents a volume at the pointBuilder's base point to the decoder. It reads from a
+// standby disk where it can.
 type baseView struct {
 	view   *store.View
-	a      *assembly
+	pb     *pointBuilder
 	waited bool
 }
 
@@ -127,7 +127,7 @@ func (w *baseView) ReadAt(p []byte, off int64) error {
 func (w *baseView) Waited() bool { return w.waited }
 
 func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
-	return w.view.Slots(w.a.reader, first, uint64(len(out)), func(blocks []index.Block) {
+	return w.view.Slots(w.pb.reader, first, uint64(len(out)), func(blocks []index.Block) {
 		for i := range blocks {
 			out[i] = blocks[i].Leaf
 		}

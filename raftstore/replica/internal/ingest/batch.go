@@ -14,10 +14,11 @@ import (
 const slotsPerBatch = 256
 
 // batch is a set of changed slots with about store.BatchBytes of content, which are compressed and
-// appended together. The batches of an assembly have no slot in common, and are stored in parallel.
+// appended together. The batches of a pointBuilder have no slot in common, and are stored in
+// parallel.
 type batch struct {
 	slots   []pendingSlot
-	blocks  []storepack.Block // of all slots, in order; the assembly owns their content
+	blocks  []storepack.Block // of all slots, in order; the pointBuilder owns their content
 	fresh   int               // number of blocks that have content
 	builder storepack.Builder
 

@@ -115,9 +115,9 @@ func (in *ingester) locatorOf(ctx context.Context, g *group.Group, newest *store
 
 // referenceBucket references the differing blocks of a run that are in the bucket, so that they
 // need not be fetched from the peer. It returns which blocks it found.
-func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
+func (pb *pointBuilder) referenceBucket(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
 	found := make([]bool, len(theirs))
-	if a.locator == nil {
+	if pb.locator == nil {
 		return found, nil
 	}
 
@@ -133,14 +133,14 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 		}
 
 		if any {
-			have, err := a.locator.Find(v.id, slot, a.e.Number, &want)
+			have, err := pb.locator.Find(v.id, slot, pb.e.Number, &want)
 			if err != nil {
 				return nil, err
 			}
 			for k := i; k < i+n; k++ {
 				if at := have[(first+uint64(k))%index.SlotBlocks]; !at.IsZero() {
 					found[k] = true
-					a.put(v, first+uint64(k), at)
+					pb.put(v, first+uint64(k), at)
 				}
 			}
 		}
@@ -148,14 +148,14 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 		i += n
 	}
 
-	return found, a.flushIfFull()
+	return found, pb.flushIfFull()
 }
 
 // put sets block i to a location in the bucket, or in a missing pack.
-func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
+func (pb *pointBuilder) put(v *newVolume, i uint64, at index.Block) {
 	if b := v.blocks[i]; b != nil {
-		a.release(b)
+		pb.release(b)
 	}
 	v.blocks[i] = &newBlock{class: at.Class, remote: &at}
-	a.bytes += blockCost
+	pb.bytes += blockCost
 }

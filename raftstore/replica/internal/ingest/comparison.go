@@ -204,7 +204,7 @@ func (c *comparison) readRuns(ctx context.Context) error {
 	return err
 }
 
-// emit adds the fetched content of k to the assembly, as one chunk for each run of a class.
+// emit adds the fetched content of k to the pointBuilder, as one chunk for each run of a class.
 func (c *comparison) emit(k *call) error {
 	for off, rest := int64(k.first)*leaf.BlockSize, k.content; len(rest) > 0; {
 		class, n := k.classes.run(off, int64(len(rest)))

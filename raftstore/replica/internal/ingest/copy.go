@@ -31,34 +31,34 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 	}
 	defer book.Release()
 
-	a, err := in.newAssembly(t.lane, e, e.Commit.Point(), usableBase(newest, e.Commit), newest)
+	pb, err := in.newPointBuilder(t.lane, e, e.Commit.Point(), usableBase(newest, e.Commit), newest)
 	if err != nil {
 		return nil, err
 	}
 
-	a.locator = book
+	pb.locator = book
 
-	for _, v := range a.order {
-		c := &comparison{to: a, v: v, peer: in.opt.Peer, point: a.point, log: in.s.Opt.Logger}
+	for _, v := range pb.order {
+		c := &comparison{to: pb, v: v, peer: in.opt.Peer, point: pb.point, log: in.s.Opt.Logger}
 		if sound && v.old != nil {
-			c.since = a.base.Point.Point
+			c.since = pb.base.Point.Point
 		}
 		if err = c.run(ctx); err != nil {
-			err = fmt.Errorf("copy volume %s of point %v: %w", v.id, a.point, err)
+			err = fmt.Errorf("copy volume %s of point %v: %w", v.id, pb.point, err)
 			break
 		}
 	}
 
 	if err == nil {
-		err = a.write()
+		err = pb.write()
 	}
 	if err == nil {
-		err = a.verify()
+		err = pb.verify()
 	}
 	if err != nil {
-		return nil, errors.Join(err, a.abort())
+		return nil, errors.Join(err, pb.abort())
 	}
-	return a.commit(t)
+	return pb.commit(t)
 }
 
 // usableBase returns the older point, or nil if a volume is smaller at c. That happens after a

@@ -25,8 +25,10 @@
 //
 // # Earlier points are assembled
 //
-// The Backfiller adds a point between two stored ones: a point of the journal that a user has
-// selected, or a retained point that the node lacks. It replays the journal into an overlay on the
-// nearest earlier point, or else copies the differences from a peer into it. It checks the
-// overlay's state hashes, and only then stores its blocks under the point's original number.
+// An assembly adds a point between two stored ones. It replays the journal into an overlay on the
+// nearest earlier point, checks the overlay's state hashes, and only then stores its blocks under
+// the point's original number.
+//
+// A gap is a retained point that the node lacks. The Backfiller fills it by an assembly if the
+// journal has the point, and otherwise copies the differences from a peer into the overlay.
 package ingest

@@ -24,7 +24,7 @@ import (
 
 // ingester stores points by decoding their wire packs or, failing that, by copying them from a
 // peer. It is called with the group's work lock held. The state of a single point is in its
-// assembly.
+// pointBuilder.
 type ingester struct {
 	s        *store.Store
 	opt      *Options
@@ -148,23 +148,23 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 		buf = pooled[:]
 	}
 
-	a, err := in.newAssembly(t.lane, e, p, base, newest)
+	pb, err := in.newPointBuilder(t.lane, e, p, base, newest)
 	if err != nil {
 		return nil, err
 	}
 
-	a.announced = estimate.blocks
+	pb.announced = estimate.blocks
 	work := max(wire, estimate.scattered)
-	a.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
-	a.outOfSpace = g.OutOfSpace()
+	pb.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
+	pb.outOfSpace = g.OutOfSpace()
 
 	kept := in.journal.Collect(e)
-	if err := in.decodePacks(ctx, a, buf, kept); err != nil {
+	if err := in.decodePacks(ctx, pb, buf, kept); err != nil {
 		kept.Discard()
-		return nil, errors.Join(err, a.abort())
+		return nil, errors.Join(err, pb.abort())
 	}
 
-	stored, err := a.commit(t)
+	stored, err := pb.commit(t)
 	if err != nil {
 		kept.Discard()
 		return nil, err
@@ -174,10 +174,10 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	return stored, nil
 }
 
-// decodePacks writes the changes of a commit's packs to the assembly, and verifies the result. It
-// reads the packs into buf, and adds them to kept.
-func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, kept *journal.Packs) error {
-	c := a.e.Commit
+// decodePacks writes the changes of a commit's packs to the pointBuilder, and verifies the result.
+// It reads the packs into buf, and adds them to kept.
+func (in *ingester) decodePacks(ctx context.Context, pb *pointBuilder, buf []byte, kept *journal.Packs) error {
+	c := pb.e.Commit
 	left := c.Packs
 	read := func(int) ([]byte, error) { // the decoder gets the wire packs; the bulk packs between them are stored here
 		for len(left) > 0 {
@@ -192,7 +192,7 @@ func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, ke
 			if !pack.IsBulk(b) {
 				return b, nil
 			}
-			if err := a.addBulk(id, b); err != nil {
+			if err := pb.addBulk(id, b); err != nil {
 				return nil, err
 			}
 		}
@@ -201,19 +201,19 @@ func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, ke
 	}
 
 	if err := in.opt.Decode(ctx, read, codec.Target{
-		Old:      a.old,
-		Size:     a.size,
+		Old:      pb.old,
+		Size:     pb.size,
 		Volumes:  c.VolumeIDs(),
-		Emit:     a.emit,
-		Parallel: a.pool,
+		Emit:     pb.emit,
+		Parallel: pb.pool,
 	}); err != nil {
 		return err
 	}
 
-	if err := a.write(); err != nil {
+	if err := pb.write(); err != nil {
 		return err
 	}
-	return a.verify()
+	return pb.verify()
 }
 
 // wirePack reads a wire pack from the local store, or fetches it and stores it there. The result

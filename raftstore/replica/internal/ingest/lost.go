@@ -49,10 +49,10 @@ func (c *comparison) copyAroundLoss(ctx context.Context, run *call) error {
 	return nil
 }
 
-func (a *assembly) putLost(v *newVolume, i uint64, k storepack.BlockHead) error {
-	l, at := &a.lost, storepack.Address{Volume: v.number, Point: a.e.Number, Slot: i / index.SlotBlocks}
+func (pb *pointBuilder) putLost(v *newVolume, i uint64, k storepack.BlockHead) error {
+	l, at := &pb.lost, storepack.Address{Volume: v.number, Point: pb.e.Number, Slot: i / index.SlotBlocks}
 	if l.frame.Pack == 0 {
-		l.frame = storepack.Ref{Pack: a.s.PackStore.NewMissing(), Len: pack.FrameHeadBytes}
+		l.frame = storepack.Ref{Pack: pb.s.PackStore.NewMissing(), Len: pack.FrameHeadBytes}
 	}
 
 	if at != l.slot {
@@ -62,14 +62,14 @@ func (a *assembly) putLost(v *newVolume, i uint64, k storepack.BlockHead) error 
 
 	at.Index = uint8(i % index.SlotBlocks)
 	l.references.Add(at, k, l.frame, at.Index, 0)
-	a.put(v, i, index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: l.frame, Block: at.Index}})
-	return a.flushIfFull()
+	pb.put(v, i, index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: l.frame, Block: at.Index}})
+	return pb.flushIfFull()
 }
 
 // reportLost makes a scrub list the lost blocks of the point, which must be committed.
-func (a *assembly) reportLost() {
-	if no := a.lost.frame.Pack; no != 0 {
-		a.s.Opt.Logger.Error("replica: a point was copied without the blocks that no replica can read", "point", a.point)
-		a.s.DamagedPacks.Note(no, storepack.ErrNotFound)
+func (pb *pointBuilder) reportLost() {
+	if no := pb.lost.frame.Pack; no != 0 {
+		pb.s.Opt.Logger.Error("replica: a point was copied without the blocks that no replica can read", "point", pb.point)
+		pb.s.DamagedPacks.Note(no, storepack.ErrNotFound)
 	}
 }

@@ -27,7 +27,7 @@ type Options struct {
 	SmallPoints   int   // small points that are ingested at the same time
 	LargePoints   int   // large points that are ingested at the same time
 	PoolSize      int   // goroutines that work on one large point
-	AssemblyBytes int64 // changed blocks of one point that are held in memory
+	BuilderBytes  int64 // changed blocks of one point that are held in memory
 	FastWireBytes int64 // overrides fastWireBytes in tests
 }
 

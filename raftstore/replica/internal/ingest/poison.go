@@ -20,9 +20,9 @@ type poisonChange struct {
 
 // notePoison is called when block i of v changes from the leaf before to the leaf after. data is
 // the new content, or nil if that is zero or only in the bucket.
-func (a *assembly) notePoison(v *newVolume, i uint64, before, after leaf.Leaf, data []byte) {
+func (pb *pointBuilder) notePoison(v *newVolume, i uint64, before, after leaf.Leaf, data []byte) {
 	c := &v.poison
-	if a.s.Poisoned.Has(before) {
+	if pb.s.Poisoned.Has(before) {
 		c.removed.Add(i)
 	}
 	if data == nil && after != 0 && c.whole == 0 {
@@ -39,12 +39,12 @@ func (a *assembly) notePoison(v *newVolume, i uint64, before, after leaf.Leaf, d
 }
 
 // storePoison durably records the leaves of the poison that the point adds.
-func (a *assembly) storePoison() error {
-	for _, v := range a.order {
+func (pb *pointBuilder) storePoison() error {
+	for _, v := range pb.order {
 		if len(v.poison.leaves) == 0 {
 			continue
 		}
-		if err := a.s.Poisoned.Add(v.id, v.poison.leaves); err != nil {
+		if err := pb.s.Poisoned.Add(v.id, v.poison.leaves); err != nil {
 			return err
 		}
 	}
@@ -53,31 +53,31 @@ func (a *assembly) storePoison() error {
 
 // publishPoison updates the list of poisoned blocks for p, which is in the index now. No standby
 // disk may get p before that.
-func (a *assembly) publishPoison(p *index.Point) {
+func (pb *pointBuilder) publishPoison(p *index.Point) {
 	var previous *index.Point
-	if a.newest != nil {
-		previous = a.newest.Point
+	if pb.newest != nil {
+		previous = pb.newest.Point
 	}
 
-	for _, v := range a.order {
+	for _, v := range pb.order {
 		if c := &v.poison; !c.added.IsEmpty() || !c.removed.IsEmpty() {
-			a.s.Poisoned.Advance(p, previous, v.id, &c.added, &c.removed)
+			pb.s.Poisoned.Advance(p, previous, v.id, &c.added, &c.removed)
 		}
 	}
 
-	if a.continues(a.newest) || len(a.s.Poisoned.Ends(p.Group)) == 0 {
+	if pb.continues(pb.newest) || len(pb.s.Poisoned.Ends(p.Group)) == 0 {
 		return
 	}
 
-	if err := a.s.Poisoned.Search(p.Group); err != nil {
-		a.s.NoteDamage(err)
-		a.s.Opt.Logger.Warn("the list of lost blocks may be out of date", "group", p.Group, "err", err)
+	if err := pb.s.Poisoned.Search(p.Group); err != nil {
+		pb.s.NoteDamage(err)
+		pb.s.Opt.Logger.Warn("the list of lost blocks may be out of date", "group", p.Group, "err", err)
 	}
 }
 
 // continues reports whether the point differs from newest only in its own blocks and in new
 // volumes.
-func (a *assembly) continues(newest *store.Point) bool {
-	return newest != nil && a.base != nil && a.base.Number == newest.Number && newest.Timeline == a.point.Timeline &&
-		!slices.ContainsFunc(newest.Volumes, func(v index.Volume) bool { return a.volumes[v.ID] == nil })
+func (pb *pointBuilder) continues(newest *store.Point) bool {
+	return newest != nil && pb.base != nil && pb.base.Number == newest.Number && newest.Timeline == pb.point.Timeline &&
+		!slices.ContainsFunc(newest.Volumes, func(v index.Volume) bool { return pb.volumes[v.ID] == nil })
 }

@@ -22,9 +22,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Journal makes Sync save all that it overwrites, so that Rollback needs no cluster. A nil Journal
+// UndoLog makes Sync save all that it overwrites, so that Rollback needs no cluster. A nil UndoLog
 // saves nothing.
-type Journal struct {
+type UndoLog struct {
 	*Checkpoints
 	Saving
 	// Commit stores the checkpoints durably. After a successful Sync, the caller commits them with
@@ -106,7 +106,7 @@ func (c *Checkpoint) Delete() {
 }
 
 // begin precedes the first change to the definition.
-func (u *Journal) begin(j *job) (err error) {
+func (u *UndoLog) begin(j *job) (err error) {
 	if u == nil {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (c *Checkpoint) unlessLost(j *job) *Checkpoint {
 
 // preserve durably saves the TPM's state, and the blocks that writing the compared disks would
 // change.
-func (u *Journal) preserve(ctx context.Context, j *job, disks []*disk, progress progressFunc) error {
+func (u *UndoLog) preserve(ctx context.Context, j *job, disks []*disk, progress progressFunc) error {
 	if u == nil {
 		return nil
 	}
@@ -184,7 +184,7 @@ func (c *Checkpoint) preserveTPM(j *job, key cipher.AEAD) error {
 	return nil
 }
 
-func (u *Journal) preserveDisk(ctx context.Context, j *job, d *disk, saved *savedImage, key cipher.AEAD, progress progressFunc) error {
+func (u *UndoLog) preserveDisk(ctx context.Context, j *job, d *disk, saved *savedImage, key cipher.AEAD, progress progressFunc) error {
 	if saved.blocks == nil {
 		_ = saved.read(key, func(target.Range, []byte) error { return nil }) // a damaged log prevents only a Rollback
 	}
@@ -229,7 +229,7 @@ func (u *Journal) preserveDisk(ctx context.Context, j *job, d *disk, saved *save
 
 // logOf returns the log that gets the next blocks. A new one is committed first, so that a crash
 // leaves no unknown file.
-func (u *Journal) logOf(ctx context.Context, j *job, d *disk, saved *savedImage) (*blockLog, error) {
+func (u *UndoLog) logOf(ctx context.Context, j *job, d *disk, saved *savedImage) (*blockLog, error) {
 	dir, err := u.directory(ctx, j, d)
 	if err != nil {
 		return nil, err
@@ -261,7 +261,7 @@ func (s *savedImage) read(key cipher.AEAD, visit func(target.Range, []byte) erro
 }
 
 // advance makes the result of a successful job the latest checkpoint.
-func (u *Journal) advance(j *job) (err error) {
+func (u *UndoLog) advance(j *job) (err error) {
 	if u == nil {
 		return nil
 	}
