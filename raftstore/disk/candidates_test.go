@@ -162,3 +162,44 @@ func TestStoredEraseMarker(t *testing.T) {
 		t.Errorf("the marker is not recognized: %v", err)
 	}
 }
+
+// failingRename is a file system in which no file can be replaced.
+type failingRename struct{ vfs.FS }
+
+func (failingRename) Rename(_, _ string) error { return errors.New("the rename fails") }
+
+// The marker outlasts a detachment that could not be recorded, so that a node with an outdated
+// list of disks does not erase the disk again.
+func TestFailedDetachKeepsTheEraseMarker(t *testing.T) {
+	history := newHistory(1)
+	device := newPlatter()
+	if err := device.Grow(64 << 10); err != nil {
+		t.Fatal(err)
+	}
+
+	rig := newRig(t, history, device, vfs.NewMem(), Refuse)
+	rig.close()
+	rig.spec.Kind = Block
+	rig.spec.Policy = Erase
+	rig.open()
+	history.add(bytes.Repeat([]byte{1}, 64<<10))
+	rig.follow()
+
+	rig.records.fs = failingRename{rig.records.fs}
+	if err := rig.Detach(); err == nil {
+		t.Fatal("the disk was detached without its sidecar")
+	}
+
+	// Another program takes the disk, and the sidecar is lost.
+	rig.tamper(3)
+	written := bytes.Clone(device.content)
+	if err := rig.records.removeSidecar(); err != nil {
+		t.Fatal(err)
+	}
+
+	rig.open()
+	rig.refuses(ErrConflict)
+	if !bytes.Equal(device.content, written) {
+		t.Error("the disk was erased a second time")
+	}
+}

@@ -48,7 +48,10 @@ type Disk struct {
 	// needsFullCheck is set if another program may have written to the disk, even in blocks that no
 	// change would check. The whole disk is compared before it is reported as clean again.
 	needsFullCheck bool
-	left           ident.UUID // the ID in the sidecar if the disk was detached and added again; zero after a full comparison
+
+	// left is the ID in the sidecar if the disk was detached and added again. It is zero after a
+	// full comparison.
+	left ident.UUID
 
 	ctx           context.Context // canceled by Close
 	end           context.CancelFunc
@@ -58,7 +61,9 @@ type Disk struct {
 	remote        atomic.Pointer[timedBacking] // the open NBD export, if any
 	local         atomic.Pointer[peeker]       // the open file or device, if any
 	pendingChecks atomic.Int32                 // number of CheckFile calls in progress
-	waiting       int                          // number of Prioritize calls in effect; guarded by the mutex of opt.Scheduler
+
+	// waiting is the number of Prioritize calls in effect. The mutex of opt.Precedence guards it.
+	waiting int
 }
 
 // New returns a Disk without opening or reading it.
@@ -69,6 +74,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	if err := spec.Valid(); err != nil {
 		return nil, err
 	}
+
 	if opt.FS == nil {
 		opt.FS = vfs.Default
 	}
@@ -83,17 +89,19 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	}
 
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
-	d := &Disk{
+	disk := &Disk{
 		spec:    spec,
 		opt:     opt,
 		status:  statusHolder{status: Status{Spec: spec, State: Fresh}},
 		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger},
 	}
 
-	d.copier.status, d.copier.checkSpace, d.copier.lost.volume = &d.status, d.checkSpace, spec.Volume
-	d.ctx, d.end = context.WithCancel(context.Background())
-	d.followCtx, d.stopFollowing = context.WithCancel(d.ctx)
-	return d, nil
+	disk.copier.status = &disk.status
+	disk.copier.checkSpace = disk.checkSpace
+	disk.copier.lost.volume = spec.Volume
+	disk.ctx, disk.end = context.WithCancel(context.Background())
+	disk.followCtx, disk.stopFollowing = context.WithCancel(disk.ctx)
+	return disk, nil
 }
 
 // Spec returns the Spec with which the Disk was created.
@@ -107,9 +115,11 @@ func (d *Disk) Status() Status { return d.status.get() }
 func (d *Disk) LoadNeededPoints() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
+
 	if d.backing != nil {
 		return d.needs()
 	}
+
 	side, err := d.loadSidecar()
 	if err != nil {
 		return nil // Follow reports the error
@@ -169,34 +179,51 @@ func (d *Disk) Detach() error {
 
 	side := *d.side
 	side.LetGo = true
-	err = errors.Join(err, d.records.store(&side), d.records.removeMarker(), d.records.storeLeft(&side))
+	markErr := d.storeDetached(&side)
+
+	// The record of the detached disk is in the node's directory, and is useful even if the sidecar
+	// cannot be written.
+	leftErr := d.records.storeLeft(&side)
+
+	err = errors.Join(err, markErr, leftErr)
 	if side.Phase == phaseApplying && !side.From.Point.IsZero() {
 		err = errors.Join(fmt.Errorf("%w: %v and %v", ErrTorn, side.From.Point, side.To.Point), err)
 	}
 	return err
 }
 
+// storeDetached stores the sidecar of a detached disk, and removes the marker. Until the sidecar is
+// stored, only the marker prevents a second erasure of a disk whose sidecar is lost.
+func (d *Disk) storeDetached(side *sidecar) error {
+	if err := d.records.store(side); err != nil {
+		return err
+	}
+	return d.records.removeMarker()
+}
+
 // Follow brings the disk to the volume's newest point. It returns nil once the disk holds that
 // point, or if there is no point yet. ErrConflict persists until the disk's policy is changed.
 // Other errors may be temporary.
-func (d *Disk) Follow(ctx context.Context, v Volume) error {
+func (d *Disk) Follow(ctx context.Context, volume Volume) error {
 	ctx, end := d.begin(ctx)
 	defer end()
 
 	d.began = time.Now()
 
-	err := d.open(ctx)
-	if err == nil {
-		checking, cancel := context.WithCancel(ctx)
-		stop := context.AfterFunc(d.followCtx, cancel)
-		err = d.follow(checking, v)
-		stop()
-		cancel()
-		if err != nil && !errors.Is(err, ErrConflict) {
-			err = errors.Join(err, d.reconnect())
-		}
+	if err := d.open(ctx); err != nil {
+		return d.failed(err)
 	}
 
+	// StopFollowing ends only this context. A change that has begun is finished under ctx.
+	checking, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(d.followCtx, cancel)
+	err := d.follow(checking, volume)
+	stop()
+	cancel()
+
+	if err != nil && !errors.Is(err, ErrConflict) {
+		err = errors.Join(err, d.reconnect())
+	}
 	return d.failed(err)
 }
 
@@ -213,9 +240,11 @@ func (d *Disk) disconnect() error {
 	if d.backing == nil {
 		return nil
 	}
+
 	d.remote.Store(nil)
 	d.local.Store(nil)
 	d.watch.set(nil, stamp{}, false)
+
 	err := d.backing.Close()
 	d.backing = nil
 	return err
@@ -226,8 +255,10 @@ func (d *Disk) failed(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	d.status.set(func(s *Status) {
-		s.Err, s.State = err, Failed
+		s.Err = err
+		s.State = Failed
 		s.Doubted = s.Doubted || errors.Is(err, ErrNoFile)
 		if errors.Is(err, ErrConflict) {
 			s.State = Conflict
@@ -250,20 +281,23 @@ func (d *Disk) CheckFile() (changed bool) {
 		return false
 	}
 
-	st := d.Status()
-	if errors.Is(st.Err, ErrNoFile) {
+	status := d.Status()
+	if errors.Is(status.Err, ErrNoFile) {
 		_, err := os.Stat(d.spec.Place)
 		return err == nil
 	}
 
-	if !st.idle() {
+	if !status.idle() {
 		return false
 	}
 
+	// Follow may have begun to write meanwhile, so the state is tested again under the status lock.
 	d.watch.inspect(func(differs bool) {
 		d.status.set(func(s *Status) {
-			if changed = differs && s.idle(); changed {
-				s.State, s.Doubted = Checking, true
+			changed = differs && s.idle()
+			if changed {
+				s.State = Checking
+				s.Doubted = true
 			}
 		})
 	})
@@ -273,7 +307,8 @@ func (d *Disk) CheckFile() (changed bool) {
 
 // idle reports whether the disk has reached a point and Weir is not writing to it.
 func (s Status) idle() bool {
-	return (s.State == Clean || s.State == Checking) && !s.Point.IsZero()
+	atRest := s.State == Clean || s.State == Checking
+	return atRest && !s.Point.IsZero()
 }
 
 // begin locks the disk for one operation, until end is called. The returned context is canceled
@@ -282,19 +317,23 @@ func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	closing := context.AfterFunc(d.ctx, cancel)
 	d.work.Lock()
-	d.copier.job, d.copier.finishing = d.opt.Precedence.begin(&d.waiting), ctx
+	d.copier.job = d.opt.Precedence.begin(&d.waiting)
+	d.copier.finishing = ctx
 
-	hung := make(chan struct{})
+	interrupted := make(chan struct{})
 	interrupt := context.AfterFunc(ctx, func() {
-		defer close(hung)
+		defer close(interrupted)
 		d.interrupt()
 	})
 
 	return ctx, func() {
-		if !interrupt() { // the connection was closed; the next operation reopens it
-			<-hung
+		// If the interruption has begun, it must finish before the next operation reopens the
+		// connection.
+		if !interrupt() {
+			<-interrupted
 			_ = d.reconnect()
 		}
+
 		closing()
 		cancel()
 		d.copier.job.end()
