@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bytes"
-	"cmp"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -50,6 +49,7 @@ func (f *FS) guard(rel string) Guard {
 	return f.opt.Guard(rel)
 }
 
+// noteRemoved records that this FS has removed rel, so that its absence is not taken for a loss.
 func (f *FS) noteRemoved(rel string) {
 	if f.guard(rel) != Unguarded {
 		f.own.hashes.Delete(rel)
@@ -57,6 +57,8 @@ func (f *FS) noteRemoved(rel string) {
 	}
 }
 
+// noteContent records that rel exists. If its guard compares versions, it also records the present
+// content as the right one.
 func (f *FS) noteContent(rel string) {
 	f.own.removed.Delete(rel)
 	if f.guard(rel) >= SaveIfDifferent {
@@ -67,7 +69,10 @@ func (f *FS) noteContent(rel string) {
 // hasRemoved reports whether this FS has removed or renamed rel, or a directory above it.
 func (f *FS) hasRemoved(rel string) bool {
 	_, removed := f.own.removed.Load(rel)
-	return removed || rel != "." && f.hasRemoved(filepath.Dir(rel))
+	if removed {
+		return true
+	}
+	return rel != "." && f.hasRemoved(filepath.Dir(rel))
 }
 
 // readSmall returns the content of a local file, or nil if it is unreadable or longer than limit.
@@ -88,13 +93,23 @@ func (l *Link) Rescue(save func(rel string, content []byte) error) (keep []strin
 	}
 
 	here := kinds(all.local)
-	for _, e := range all.remote {
-		switch guard, absent := l.fs.guard(e.rel), here[e.rel] == 0; {
-		case guard == Unguarded, absent && l.fs.hasRemoved(e.rel), !absent && guard < SaveIfDifferent:
+	for _, remote := range all.remote {
+		guard := l.fs.guard(remote.rel)
+		absent := here[remote.rel] == 0
+		switch {
+		case guard == Unguarded:
+		// The resync may replace or remove the path.
+		case absent && l.fs.hasRemoved(remote.rel):
+		// The removal was intended, and the secondary has only missed it.
+		case !absent && guard < SaveIfDifferent:
+		// These guards protect only a path that is missing.
 		case guard == KeepIfMissing:
-			keep = append(keep, e.rel)
-		case e.kind == kindFile && l.version.Load() >= versionWithRead:
-			if err := l.rescueFile(e.rel, guard, save); err != nil {
+			// The data is too large to pass to save, so it stays on the secondary.
+			keep = append(keep, remote.rel)
+		case remote.kind == kindFile && l.version.Load() >= versionWithRead:
+			// A small file is missing, or may differ. A secondary with an older protocol cannot
+			// send it.
+			if err := l.rescueFile(remote.rel, guard, save); err != nil {
 				return nil, err
 			}
 		}
@@ -103,22 +118,26 @@ func (l *Link) Rescue(save func(rel string, content []byte) error) (keep []strin
 	return keep, nil
 }
 
+// rescueFile preserves the secondary's version of a small file, unless the primary's has all of its
+// content.
 func (l *Link) rescueFile(rel string, guard Guard, save func(rel string, content []byte) error) error {
 	if more, err := l.holdsMore(rel); !more {
 		return err
 	}
 
+	// If the primary's version extends the secondary's, the secondary is merely behind.
 	theirs, err := l.readSmall(rel)
 	if err != nil || bytes.HasPrefix(l.fs.readSmall(rel, savedBytesMax), theirs) {
 		return err
 	}
 
+	// If the secondary's version is known to be the right one, it replaces the primary's. Otherwise
+	// either may be right, so a copy is saved before the resync overwrites it.
 	if guard == RestoreIfChanged {
 		if restored, err := l.fs.restore(rel, theirs); restored || err != nil {
 			return err
 		}
 	}
-
 	return save(rel, theirs)
 }
 
@@ -135,7 +154,8 @@ func (l *Link) readSmall(rel string) ([]byte, error) {
 		return nil, err
 	}
 
-	content, off := make([]byte, min(size.n, savedBytesMax)), int64(0)
+	content := make([]byte, min(size.n, savedBytesMax))
+	off := int64(0)
 	for part := range slices.Chunk(content, ReadMax) {
 		if !l.read(rel, part, off) {
 			return nil, l.Err()
@@ -148,15 +168,21 @@ func (l *Link) readSmall(rel string) ([]byte, error) {
 
 // restore replaces a local file with content, if that is what the file should have.
 func (f *FS) restore(rel string, content []byte) (bool, error) {
+	// The lock keeps a rename from changing the file between the comparison and the repair.
 	defer f.names.exclusive(rel).unlock()
 	if want, _ := f.own.hashes.Load(rel); want != xxh3.Hash(content) {
 		return false, nil
 	}
 
-	files, name := durable.On(f.local), f.scope.join(rel)
-	if err := cmp.Or(files.MkdirAll(filepath.Dir(name)), files.Replace(name, content)); err != nil {
+	files := durable.On(f.local)
+	name := f.scope.join(rel)
+	if err := files.MkdirAll(filepath.Dir(name)); err != nil {
 		return false, err
 	}
+	if err := files.Replace(name, content); err != nil {
+		return false, err
+	}
+
 	if f.opt.Repaired != nil {
 		f.opt.Repaired(rel)
 	}
@@ -173,13 +199,18 @@ func (f *FS) LostFile() string {
 		}
 	})
 
+	// A file that this FS has removed has no path to lock. For any other, the lock keeps a
+	// concurrent rename from looking like a loss.
 	for _, n := range open {
-		if rel, lock := f.lockPath(n); lock != nil {
-			exists := f.exists(rel)
-			lock.unlock()
-			if !exists {
-				return f.scope.join(rel)
-			}
+		rel, lock := f.lockPath(n)
+		if lock == nil {
+			continue
+		}
+
+		exists := f.exists(rel)
+		lock.unlock()
+		if !exists {
+			return f.scope.join(rel)
 		}
 	}
 

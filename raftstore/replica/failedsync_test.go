@@ -17,9 +17,9 @@ type failedSync struct {
 	there int // points that could be read
 }
 
-// TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and
-// descriptions, and ends the process. The next process ingests more points, and then power is lost.
-// Every point that either process ingested must be intact.
+// TestPowerLossAfterFailedSync fails syncs of a node's files, and ends the process. The next
+// process ingests more points, and then power is lost. Every point that either process ingested
+// must be intact.
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

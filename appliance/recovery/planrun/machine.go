@@ -341,9 +341,14 @@ const releaseGrace = 5 * time.Second
 func (m *machine) awaitUnused(ctx context.Context) error {
 	for giveUp := time.Now().Add(releaseGrace); m.prepared.InUse; {
 		if time.Now().After(giveUp) {
-			return errors.New("a machine that the plan did not start is running on its disks; keep that one and add --skip, or shut it down and repeat the command")
+			return errors.New("a machine that the plan did not start is running on its disks; " +
+				"keep that one and add --skip, or shut it down and repeat the command")
 		}
-		if err := cmp.Or(sleep(ctx, time.Second), m.prepare(ctx)); err != nil {
+
+		if err := sleep(ctx, time.Second); err != nil {
+			return err
+		}
+		if err := m.prepare(ctx); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package planrun
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -58,12 +57,16 @@ func (m *machine) defineAndCreate(ctx context.Context, hardware hostconfig.Machi
 }
 
 func (m *machine) installCode(ctx context.Context, volume string) (path string, _ error) {
-	code, unreadable := m.prepared.Read(ctx, volume)
-	files, err := m.host.Files(ctx)
-	if err = cmp.Or(unreadable, err); err == nil {
-		err = files.InstallCode(code)
-	}
+	code, err := m.prepared.Read(ctx, volume)
 	if err != nil {
+		return "", err
+	}
+
+	files, err := m.host.Files(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := files.InstallCode(code); err != nil {
 		return "", err
 	}
 	return files.CodePath(code), nil

@@ -153,6 +153,10 @@ func (c *container) hideEncryption(ctx context.Context, path string) error {
 			return err
 		}
 		defer overlay.Close()
-		return cmp.Or(overlay.WriteAt(header, 0), overlay.Flush())
+
+		if err := overlay.WriteAt(header, 0); err != nil {
+			return err
+		}
+		return overlay.Flush()
 	})
 }

@@ -47,7 +47,10 @@ func (j *job) guard(ctx context.Context) error {
 		if saved, err := l.DomainHasManagedSaveImage(after.handle, 0); err != nil || saved == 0 {
 			return err
 		}
-		return cmp.Or(l.DomainManagedSaveRemove(after.handle, 0), define(l, after.text)) // the definition commits the removal
+		if err := l.DomainManagedSaveRemove(after.handle, 0); err != nil {
+			return err
+		}
+		return define(l, after.text) // the definition commits the removal
 	})
 }
 

@@ -1,7 +1,6 @@
 package vmrestore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -163,10 +162,16 @@ func createImage(ctx context.Context, s vm.Storage, size int64, fill func(vm.Sto
 	}
 	defer f.Close()
 
-	if _, err := vm.QEMUImg(ctx, slices.Concat([]string{"create", "-f", s.Format}, options, []string{temp.Path, strconv.FormatInt(size, 10)})...); err != nil {
+	args := slices.Concat([]string{"create", "-f", s.Format}, options, []string{temp.Path, strconv.FormatInt(size, 10)})
+	if _, err := vm.QEMUImg(ctx, args...); err != nil {
 		return err
 	}
-	if err := cmp.Or(fill(temp), f.Sync()); err != nil {
+
+	// The image gets its name only when it is complete and durable.
+	if err := fill(temp); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(s.Path); err == nil {

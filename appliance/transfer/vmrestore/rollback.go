@@ -149,7 +149,10 @@ func (m *revertedImage) revert(ctx context.Context, t Target, key cipher.AEAD) e
 		}
 		return cmp.Or(image.WriteAt(data, r.Off), ctx.Err())
 	})
-	return cmp.Or(err, image.Flush())
+
+	// The blocks that were reverted before an error are flushed too.
+	flushErr := image.Flush()
+	return cmp.Or(err, flushErr)
 }
 
 func (c *Checkpoint) revertTPM(key cipher.AEAD) error {

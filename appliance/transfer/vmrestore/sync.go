@@ -331,7 +331,13 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 		}
 	}
 
-	return cmp.Or(opt.checkLost(lost), j.checkWritable(ctx, unchecked), j.checkSpace(ctx, changing))
+	if err := opt.checkLost(lost); err != nil {
+		return err
+	}
+	if err := j.checkWritable(ctx, unchecked); err != nil {
+		return err
+	}
+	return j.checkSpace(ctx, changing)
 }
 
 func (d *disk) appendRanges(list api.VolumeRanges, set ranges.Set) api.VolumeRanges {

@@ -237,9 +237,15 @@ func (u *UndoLog) logOf(ctx context.Context, j *job, d *disk, saved *savedImage)
 	if n := len(saved.Logs); n > 0 && filepath.Dir(saved.Logs[n-1].Path) == dir {
 		return saved.Logs[n-1], nil
 	}
-	log := &blockLog{Path: filepath.Join(dir, fmt.Sprintf("%s.undo-%.8s", filepath.Base(d.storage.Place()), rand.Text()))}
+
+	if err := virt.CreateDirectory(dir); err != nil {
+		return nil, err
+	}
+
+	name := fmt.Sprintf("%s.undo-%.8s", filepath.Base(d.storage.Place()), rand.Text())
+	log := &blockLog{Path: filepath.Join(dir, name)}
 	saved.Logs = append(saved.Logs, log)
-	return log, errors.Join(virt.CreateDirectory(dir), u.Commit())
+	return log, u.Commit()
 }
 
 func addBlocks(blocks *roaring64.Bitmap, r target.Range) {

@@ -11,39 +11,43 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// addBulk adds the slots of the bulk pack b to the point. It decompresses nothing: the pack store
-// has compared the content with the leaves, and the state hash covers the leaves.
-func (pb *pointBuilder) addBulk(id pack.ID, b []byte) error {
+// addBulk adds the slots of a bulk pack to the point. It decompresses nothing: the pack
+// store has compared the content with the leaves, and the state hash covers the leaves.
+func (pb *pointBuilder) addBulk(packID pack.ID, data []byte) error {
 	if pb.lane == group.Small {
 		return errLarge
 	}
 
-	k, err := storepack.ParseBulk(b)
+	bulk, err := storepack.ParseBulk(data)
 	if err != nil {
-		return fmt.Errorf("pack %s %w: %w", id, ErrUndecodable, err)
+		return fmt.Errorf("pack %s %w: %w", packID, ErrUndecodable, err)
 	}
 
-	v, err := pb.volumeOfBulk(k)
+	volume, err := pb.volumeOfBulk(bulk)
 	if err != nil {
 		return err
 	}
-	if err := pb.write(); err != nil { // the short last block of a grown volume may lie in one of the slots
+
+	// Pending blocks must reach the index before the pack's slots replace them. The short last
+	// block of a grown volume may lie in one of those slots.
+	if err := pb.write(); err != nil {
 		return err
 	}
 	if err := pb.flush(); err != nil {
 		return err
 	}
+
 	if err := pb.beginFast(); err != nil {
 		return err
 	}
 
-	refs, err := pb.storeBulk(id, k, storepack.Owner{Volume: v.number, Point: pb.e.Number})
+	refs, err := pb.storeBulk(packID, bulk, storepack.Owner{Volume: volume.number, Point: pb.e.Number})
 	if err != nil {
 		return err
 	}
 
-	for i := range k.Frames {
-		if err := pb.indexBulk(v, &k.Frames[i], refs[i]); err != nil {
+	for i := range bulk.Frames {
+		if err := pb.indexBulk(volume, &bulk.Frames[i], refs[i]); err != nil {
 			return err
 		}
 	}
@@ -53,14 +57,17 @@ func (pb *pointBuilder) addBulk(id pack.ID, b []byte) error {
 
 // volumeOfBulk returns the volume of a bulk pack, after checking that the pack's slots lie within
 // it.
-func (pb *pointBuilder) volumeOfBulk(k *storepack.Bulk) (*newVolume, error) {
-	i := slices.IndexFunc(pb.order, func(v *newVolume) bool { return pack.BulkVolumeOf(v.id) == k.Volume })
+func (pb *pointBuilder) volumeOfBulk(bulk *storepack.Bulk) (*newVolume, error) {
+	i := slices.IndexFunc(pb.order, func(v *newVolume) bool { return pack.BulkVolumeOf(v.id) == bulk.Volume })
 	if i < 0 {
-		return nil, fmt.Errorf("%w: point %v has a bulk pack of a volume that it does not list", store.ErrMismatch, pb.point)
+		return nil, fmt.Errorf("%w: point %v has a bulk pack of a volume that it does not list",
+			store.ErrMismatch, pb.point)
 	}
+
 	v := pb.order[i]
-	if last := k.Frames[len(k.Frames)-1].Slot; last >= uint64(v.size/index.SlotBytes) {
-		return nil, fmt.Errorf("%w: point %v has a bulk pack with slot %d of volume %s, which has %d bytes", store.ErrMismatch, pb.point, last, v.id, v.size)
+	if last := bulk.Frames[len(bulk.Frames)-1].Slot; last >= uint64(v.size/index.SlotBytes) {
+		return nil, fmt.Errorf("%w: point %v has a bulk pack with slot %d of volume %s, which has %d bytes",
+			store.ErrMismatch, pb.point, last, v.id, v.size)
 	}
 	return v, nil
 }
@@ -68,45 +75,49 @@ func (pb *pointBuilder) volumeOfBulk(k *storepack.Bulk) (*newVolume, error) {
 // storeBulk makes the frames of a bulk pack part of the store, and returns their locations. It
 // links the pack's file if it can. It copies the frames if they must be encrypted, if the pack is
 // in the landing log, or if the file system refuses the link.
-func (pb *pointBuilder) storeBulk(id pack.ID, k *storepack.Bulk, o storepack.Owner) ([]storepack.Ref, error) {
+func (pb *pointBuilder) storeBulk(id pack.ID, bulk *storepack.Bulk, owner storepack.Owner) ([]storepack.Ref, error) {
 	if pb.encrypter != nil {
-		return pb.copyBulk(k, o)
+		return pb.copyBulk(bulk, owner)
 	}
 	if err := pb.s.Index.AllowLinked(); err != nil {
 		return nil, err
 	}
 
-	linked, err := pb.s.PackStore.Link(k, o, func(path string) error { return pb.opt.Packs.Link(id, path) })
+	linked, err := pb.s.PackStore.Link(bulk, owner, func(path string) error { return pb.opt.Packs.Link(id, path) })
 	if err != nil {
 		pb.s.Opt.Logger.Debug("replica: copying a bulk pack that cannot be linked", "pack", id, "err", err)
-		return pb.copyBulk(k, o)
+		return pb.copyBulk(bulk, owner)
 	}
 
 	pb.linked = true
-	refs := make([]storepack.Ref, len(k.Frames))
+	refs := make([]storepack.Ref, len(bulk.Frames))
 	for i := range refs {
-		refs[i] = storepack.Ref{Pack: linked.Pack(), At: k.Frames[i].At, Len: k.Frames[i].Len}
+		refs[i] = storepack.Ref{Pack: linked.Pack(), At: bulk.Frames[i].At, Len: bulk.Frames[i].Len}
 	}
 
 	return refs, pb.keep(linked)
 }
 
 // copyBulk appends the frames of a bulk pack to store packs.
-func (pb *pointBuilder) copyBulk(k *storepack.Bulk, o storepack.Owner) (all []storepack.Ref, err error) {
-	p := batchPool.Get().(*batch)
-	defer p.recycle()
+func (pb *pointBuilder) copyBulk(bulk *storepack.Bulk, owner storepack.Owner) (all []storepack.Ref, err error) {
+	pending := batchPool.Get().(*batch)
+	defer pending.recycle()
 
-	p.builder.Encrypter, p.builder.Bulk = pb.encrypter, true
+	pending.builder.Encrypter = pb.encrypter
+	pending.builder.Bulk = true
 
-	for i := range k.Frames {
-		if p.builder.AddBulk(&k.Frames[i], o); p.builder.Len() < store.BatchBytes && i < len(k.Frames)-1 {
+	for i := range bulk.Frames {
+		pending.builder.AddBulk(&bulk.Frames[i], owner)
+		last := i == len(bulk.Frames)-1
+		if pending.builder.Len() < store.BatchBytes && !last {
 			continue
 		}
-		refs, appended, err := pb.s.PackStore.Append(&p.builder)
-		if err == nil {
-			err = pb.keep(appended)
-		}
+
+		refs, appended, err := pb.s.PackStore.Append(&pending.builder)
 		if err != nil {
+			return nil, err
+		}
+		if err := pb.keep(appended); err != nil {
 			return nil, err
 		}
 		all = append(all, refs...)
@@ -117,28 +128,31 @@ func (pb *pointBuilder) copyBulk(k *storepack.Bulk, o storepack.Owner) (all []st
 
 // keep records frames of a bulk pack that commit must sync, or abort must release.
 func (pb *pointBuilder) keep(b storepack.Batch) error {
-	if pb.appended = append(pb.appended, b); !b.Loose {
+	pb.appended = append(pb.appended, b)
+	if !b.Loose {
 		return nil
 	}
 	return pb.s.Index.Packs.PutLoose(b.Pack())
 }
 
-// indexBulk writes the entry of the slot that the frame f at ref holds.
-func (pb *pointBuilder) indexBulk(v *newVolume, f *storepack.BulkFrame, ref storepack.Ref) error {
-	w := pendingSlot{volume: v.number, slot: f.Slot}
-	if err := pb.lookUp(&w); err != nil {
+// indexBulk writes the entry of the slot in a frame, which is stored at ref.
+func (pb *pointBuilder) indexBulk(volume *newVolume, frame *storepack.BulkFrame, ref storepack.Ref) error {
+	slot := pendingSlot{volume: volume.number, slot: frame.Slot}
+	if err := pb.lookUp(&slot); err != nil {
 		return err
 	}
 
-	for i, k := range f.Blocks {
-		block := f.Slot*index.SlotBlocks + uint64(i)
-		v.state = v.state.Replace(v.id, block, w.now[i].Leaf, k.Leaf)
-		pb.notePoison(v, block, w.now[i].Leaf, k.Leaf, nil) // a gateway sends no poison in bulk packs, but they can overwrite some
-		w.now[i] = index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: ref, Block: uint8(i)}}
+	for i, k := range frame.Blocks {
+		block := frame.Slot*index.SlotBlocks + uint64(i)
+		volume.state = volume.state.Replace(volume.id, block, slot.now[i].Leaf, k.Leaf)
+
+		// A gateway sends no poison in bulk packs, but they can overwrite some.
+		pb.notePoison(volume, block, slot.now[i].Leaf, k.Leaf, nil)
+		slot.now[i] = index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: ref, Block: uint8(i)}}
 	}
 
-	v.touched.add(int64(f.Slot)*index.SlotBytes, index.SlotBytes)
+	volume.touched.add(int64(frame.Slot)*index.SlotBytes, index.SlotBytes)
 	pb.intake.RecordWritten(index.SlotBlocks, int64(ref.Len))
 	pb.s.Written.Add(int64(ref.Len))
-	return pb.intake.PutSlot(w.volume, w.slot, &w.older, w.own, &w.now)
+	return pb.intake.PutSlot(slot.volume, slot.slot, &slot.older, slot.own, &slot.now)
 }

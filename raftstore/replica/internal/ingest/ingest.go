@@ -58,36 +58,40 @@ var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 // no longer available.
 var ErrUndecodable = errors.New("can no longer be decoded on this node")
 
-// ingest stores the point of e, or else a later one, on top of the group's newest point. It returns
-// nil, nil if the point is already stored. It gives up the turn t once the point is written and
-// only waits for the sync.
-func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
-	if newest != nil && e.Number <= newest.Number {
+// ingest stores the point of entry, or else a later one, on top of the group's newest point. It
+// returns nil, nil if the point is already stored. It gives up its turn once the point is written
+// and only waits for the sync.
+func (in *ingester) ingest(
+	ctx context.Context, replica *group.Group, turn *turn, entry group.Entry, newest *store.Point,
+) (*store.Point, error) {
+	if newest != nil && entry.Number <= newest.Number {
 		return nil, nil
 	}
 
-	e, err := e.WithCommit()
+	entry, err := entry.WithCommit()
 	if err != nil {
 		return nil, err
 	}
 
-	p, err := in.decode(ctx, g, t, e, newest)
-	if in.s.NoteDamage(err); err == nil || ctx.Err() != nil || !Repairable(err) {
-		return p, err
+	point, err := in.decode(ctx, replica, turn, entry, newest)
+	in.s.NoteDamage(err)
+	if err == nil || ctx.Err() != nil || !Repairable(err) {
+		return point, err
 	}
-	if t.lane == group.Small {
+	if turn.lane == group.Small {
 		return nil, errLarge // the size of a copy is not known in advance
 	}
 
+	// A peer is asked first, because a resync commit needs the gateway and its link.
 	if in.opt.Peer != nil {
-		p, copyErr := in.catchUp(ctx, g, t, newest, err)
+		point, copyErr := in.catchUp(ctx, replica, turn, newest, err)
 		if copyErr == nil {
-			return p, nil
+			return point, nil
 		}
 		err = errors.Join(err, copyErr)
 	}
 
-	return in.resync(ctx, g, t, newest, err)
+	return in.resync(ctx, replica, turn, newest, err)
 }
 
 // Repairable reports whether copying the point from a peer, or a resync commit, would get past err.
@@ -100,20 +104,21 @@ func Repairable(err error) bool {
 }
 
 // baseOf returns the point that the commit builds on, or nil if it builds on an empty group.
-func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, error) {
-	if c.IsResync() {
-		return usableBase(newest, c), nil
+func (in *ingester) baseOf(commit *chain.Commit, newest *store.Point) (*store.Point, error) {
+	if commit.IsResync() {
+		return usableBase(newest, commit), nil
 	}
-	if c.Previous.IsZero() {
+	if commit.Previous.IsZero() {
 		return nil, nil
 	}
-	if newest != nil && newest.Point.Point == c.Previous {
+	if newest != nil && newest.Point.Point == commit.Previous {
 		return newest, nil
 	}
 
-	p, err := in.s.Index.Points.Lookup(c.Previous)
+	p, err := in.s.Index.Points.Lookup(commit.Previous)
 	if errors.Is(err, index.ErrNoPoint) {
-		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here", c.Point(), ErrUndecodable, c.Previous)
+		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here",
+			commit.Point(), ErrUndecodable, commit.Previous)
 	}
 	if err != nil {
 		return nil, err
@@ -122,25 +127,28 @@ func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, 
 }
 
 // decode ingests a point from its wire packs.
-func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
-	base, err := in.baseOf(e.Commit, newest)
+func (in *ingester) decode(
+	ctx context.Context, replica *group.Group, turn *turn, entry group.Entry, newest *store.Point,
+) (*store.Point, error) {
+	base, err := in.baseOf(entry.Commit, newest)
 	if err != nil {
 		return nil, err
 	}
 
-	p, wire := e.Commit.Point(), int64(0)
-	for _, ref := range e.Commit.Packs {
+	var wire int64
+	for _, ref := range entry.Commit.Packs {
 		wire += int64(ref.Size)
 	}
 
-	estimate := workOf(e.Commit)
-	if estimate.changed > SmallChangeBytes && t.lane == group.Small {
+	// A large point leaves the small lane before any work is done, so that it delays no small one.
+	estimate := workOf(entry.Commit)
+	if estimate.changed > SmallChangeBytes && turn.lane == group.Small {
 		return nil, errLarge
 	}
 
 	var buf []byte
 	if wire > smallWireBytes {
-		if t.lane == group.Small {
+		if turn.lane == group.Small {
 			return nil, errLarge
 		}
 		pooled := packBuffers.Get().(*[pack.MaxBytes]byte)
@@ -148,51 +156,57 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 		buf = pooled[:]
 	}
 
-	pb, err := in.newPointBuilder(t.lane, e, p, base, newest)
+	builder, err := in.newPointBuilder(turn.lane, entry, entry.Commit.Point(), base, newest)
 	if err != nil {
 		return nil, err
 	}
 
-	pb.announced = estimate.blocks
+	builder.announced = estimate.blocks
 	work := max(wire, estimate.scattered)
-	pb.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
-	pb.outOfSpace = g.OutOfSpace()
+	large := work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes)
+	lagging := !large && work >= lagWireBytes && replica.Lagging()
+	builder.fast = large || lagging
+	builder.outOfSpace = replica.OutOfSpace()
 
-	kept := in.journal.Collect(e)
-	if err := in.decodePacks(ctx, pb, buf, kept); err != nil {
+	// The journal gets the packs only after the point is verified and stored.
+	kept := in.journal.Collect(entry)
+	if err := in.decodePacks(ctx, builder, buf, kept); err != nil {
 		kept.Discard()
-		return nil, errors.Join(err, pb.abort())
+		return nil, errors.Join(err, builder.abort())
 	}
 
-	stored, err := pb.commit(t)
+	stored, err := builder.commit(turn)
 	if err != nil {
 		kept.Discard()
 		return nil, err
 	}
 
-	in.journal.Append(g, e, base, kept)
+	in.journal.Append(replica, entry, base, kept)
 	return stored, nil
 }
 
 // decodePacks writes the changes of a commit's packs to the pointBuilder, and verifies the result.
 // It reads the packs into buf, and adds them to kept.
-func (in *ingester) decodePacks(ctx context.Context, pb *pointBuilder, buf []byte, kept *journal.Packs) error {
-	c := pb.e.Commit
-	left := c.Packs
-	read := func(int) ([]byte, error) { // the decoder gets the wire packs; the bulk packs between them are stored here
+func (in *ingester) decodePacks(ctx context.Context, builder *pointBuilder, buf []byte, kept *journal.Packs) error {
+	commit := builder.e.Commit
+	left := commit.Packs
+
+	// The decoder gets only the wire packs. The bulk packs between them are stored here, in the
+	// commit's order.
+	read := func(int) ([]byte, error) {
 		for len(left) > 0 {
-			id := left[0].ID
+			packID := left[0].ID
 			left = left[1:]
-			b, err := in.wirePack(ctx, buf, c.Group, id)
+			data, err := in.wirePack(ctx, buf, commit.Group, packID)
 			if err != nil {
 				return nil, err
 			}
 
-			kept.Add(b)
-			if !pack.IsBulk(b) {
-				return b, nil
+			kept.Add(data)
+			if !pack.IsBulk(data) {
+				return data, nil
 			}
-			if err := pb.addBulk(id, b); err != nil {
+			if err := builder.addBulk(packID, data); err != nil {
 				return nil, err
 			}
 		}
@@ -200,28 +214,29 @@ func (in *ingester) decodePacks(ctx context.Context, pb *pointBuilder, buf []byt
 		return nil, io.EOF
 	}
 
-	if err := in.opt.Decode(ctx, read, codec.Target{
-		Old:      pb.old,
-		Size:     pb.size,
-		Volumes:  c.VolumeIDs(),
-		Emit:     pb.emit,
-		Parallel: pb.pool,
-	}); err != nil {
+	destination := codec.Target{
+		Old:      builder.old,
+		Size:     builder.size,
+		Volumes:  commit.VolumeIDs(),
+		Emit:     builder.emit,
+		Parallel: builder.pool,
+	}
+	if err := in.opt.Decode(ctx, read, destination); err != nil {
 		return err
 	}
 
-	if err := pb.write(); err != nil {
+	if err := builder.write(); err != nil {
 		return err
 	}
-	return pb.verify()
+	return builder.verify()
 }
 
 // wirePack reads a wire pack from the local store, or fetches it and stores it there. The result
 // may use buf.
-func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
-	b, err := in.opt.Packs.Read(buf, id)
+func (in *ingester) wirePack(ctx context.Context, buf []byte, groupID ident.GroupID, packID pack.ID) ([]byte, error) {
+	data, err := in.opt.Packs.Read(buf, packID)
 	if err == nil {
-		return b, nil
+		return data, nil
 	}
 	if !errors.Is(err, packs.ErrNotFound) && !errors.Is(err, packs.ErrDamaged) {
 		return nil, err
@@ -230,12 +245,13 @@ func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, i
 		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, err)
 	}
 
-	b, fetchErr := in.opt.Fetch(ctx, g, id)
+	// Only a pack that is not found makes the point undecodable. Other errors may be temporary.
+	data, fetchErr := in.opt.Fetch(ctx, groupID, packID)
 	if errors.Is(fetchErr, packs.ErrNotFound) {
 		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, fetchErr)
 	}
 	if fetchErr != nil {
-		return nil, fmt.Errorf("fetch wire pack %s: %w", id, fetchErr)
+		return nil, fmt.Errorf("fetch wire pack %s: %w", packID, fetchErr)
 	}
-	return b, in.opt.Packs.Put(g, id, b)
+	return data, in.opt.Packs.Put(groupID, packID, data)
 }

@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -45,7 +44,8 @@ type inserter struct {
 // run inserts the point between before, which is the overlay's base, and next. After an error, the
 // point may be in the index as being forgotten.
 func (n *inserter) run(ctx context.Context, before, next *index.Point) (err error) {
-	if n.encrypter, err = n.s.Opt.Keys.Encrypter(ctx, n.g.ID()); err != nil {
+	n.encrypter, err = n.s.Opt.Keys.Encrypter(ctx, n.g.ID())
+	if err != nil {
 		return err
 	}
 
@@ -54,6 +54,7 @@ func (n *inserter) run(ctx context.Context, before, next *index.Point) (err erro
 		return err
 	}
 
+	// The slots of all volumes are found first, so that the progress has its total from the start.
 	volumes := make([]*insertedVolume, len(n.point.Volumes))
 	var total int64
 	for i := range volumes {
@@ -108,17 +109,24 @@ func (n *inserter) finish() (err error) {
 	}
 	defer batch.Release()
 
-	if err := cmp.Or(batch.Sync(), n.s.Index.Packs.Register(batch.Pack())); err != nil {
+	// The index must not refer to a record that a crash could lose.
+	if err := batch.Sync(); err != nil {
+		return err
+	}
+	if err := n.s.Index.Packs.Register(batch.Pack()); err != nil {
 		return err
 	}
 
-	n.g.Exclusive(func() {
-		if err = n.insertion.Commit(); err == nil {
-			err = n.s.Poisoned.Search(n.g.ID())
-		}
-	})
-
+	n.g.Exclusive(func() { err = n.publish() })
 	return err
+}
+
+// publish makes the point visible, and finds its poison. The caller holds the group's work lock.
+func (n *inserter) publish() error {
+	if err := n.insertion.Commit(); err != nil {
+		return err
+	}
+	return n.s.Poisoned.Search(n.g.ID())
 }
 
 // insertedVolume is the work of an inserter on one volume.
@@ -149,13 +157,14 @@ func (v *insertedVolume) inBase() *index.Volume {
 // findSlots sets v.slots. Of a zeroed range, it includes only the slots that had content, so that a
 // large discard is cheap.
 func (v *insertedVolume) findSlots() (err error) {
-	r, err := v.s.Index.NewReader()
+	reader, err := v.s.Index.NewReader()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.Close()) }()
+	defer func() { err = errors.Join(err, reader.Close()) }()
 
-	if v.slots, err = v.insertion.Required(r, v.volume); err != nil {
+	v.slots, err = v.insertion.Required(reader, v.volume)
+	if err != nil {
 		return err
 	}
 
@@ -168,20 +177,30 @@ func (v *insertedVolume) findSlots() (err error) {
 		return nil
 	}
 
+	// A volume that does not continue from the base inherits no entries, so every slot with content
+	// at the base needs one.
 	if !v.insertion.Continues(v.volume) {
-		all, err := r.Slots(old.Number, v.overlay.base.Number)
+		all, err := reader.Slots(old.Number, v.overlay.base.Number)
 		v.slots.Or(all)
 		return err
 	}
 
-	var s index.Slot
+	return v.addZeroedSlots(reader, old)
+}
+
+// addZeroedSlots adds the slots in which the overlay has zeroed a block that has content in old,
+// the volume at the base point.
+func (v *insertedVolume) addZeroedSlots(reader *index.Reader, old *index.Volume) error {
+	var blocks index.Slot
 	for zero := v.content.zero.Iterator(); zero.HasNext(); {
-		slot, ok, err := r.Next(old.Number, zero.PeekNext()/index.SlotBlocks, v.overlay.base.Number, &s)
+		// The index leads to the next slot with an entry, which skips the empty part of a range.
+		slot, ok, err := reader.Next(old.Number, zero.PeekNext()/index.SlotBlocks, v.overlay.base.Number, &blocks)
 		if err != nil || !ok {
 			return err
 		}
-		for i := range s {
-			if !s[i].IsZero() && v.content.zero.Contains(slot*index.SlotBlocks+uint64(i)) {
+
+		for i := range blocks {
+			if !blocks[i].IsZero() && v.content.zero.Contains(slot*index.SlotBlocks+uint64(i)) {
 				v.slots.Add(slot)
 			}
 		}
@@ -207,16 +226,10 @@ func (v *insertedVolume) walk(ctx context.Context, visit func(*slotContent) erro
 		state = v.overlay.base.State(v.volume.ID).State
 	}
 
-	it, some := v.slots.ManyIterator(), make([]uint64, insertSlots)
-	for n := it.NextMany(some); n > 0; n = it.NextMany(some) {
-		r, err := v.s.Index.NewReader()
-		if err != nil {
-			return err
-		}
-		for i := 0; i < n && err == nil; i++ {
-			err = cmp.Or(ctx.Err(), v.visitSlot(r, some[i], &state, visit))
-		}
-		if err := errors.Join(err, r.Close()); err != nil {
+	remaining := v.slots.ManyIterator()
+	slots := make([]uint64, insertSlots)
+	for n := remaining.NextMany(slots); n > 0; n = remaining.NextMany(slots) {
+		if err := v.visitSlots(ctx, slots[:n], &state, visit); err != nil {
 			return err
 		}
 	}
@@ -227,54 +240,81 @@ func (v *insertedVolume) walk(ctx context.Context, visit func(*slotContent) erro
 	return nil
 }
 
+// visitSlots calls visitSlot for each of the slots, with a reader of the index that lasts only for
+// this call.
+func (v *insertedVolume) visitSlots(
+	ctx context.Context, slots []uint64, state *leaf.State, visit func(*slotContent) error,
+) (err error) {
+	reader, err := v.s.Index.NewReader()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, reader.Close()) }()
+
+	for _, slot := range slots {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := v.visitSlot(reader, slot, state, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // visitSlot adds the changes of a slot since the base point to state, and calls visit unless the
 // slot has the right entry already.
-func (v *insertedVolume) visitSlot(r *index.Reader, slot uint64, state *leaf.State, visit func(*slotContent) error) error {
+func (v *insertedVolume) visitSlot(
+	reader *index.Reader, slot uint64, state *leaf.State, visit func(*slotContent) error,
+) error {
 	var base, current index.Slot
 	if old := v.inBase(); old != nil {
-		if _, err := r.Lookup(old.Number, slot, v.overlay.base.Number, &base); err != nil {
+		if _, err := reader.Lookup(old.Number, slot, v.overlay.base.Number, &base); err != nil {
 			return err
 		}
 	}
 
-	own, err := v.insertion.Current(r, v.volume, slot, &current)
+	own, err := v.insertion.Current(reader, v.volume, slot, &current)
 	if err != nil {
 		return err
 	}
 
-	c := slotContent{slot: slot, r: r}
+	content := slotContent{slot: slot, r: reader}
 	differs := false
 	for i := range base {
-		block := slot*index.SlotBlocks + uint64(i)
-		k := storepack.Block{Index: uint8(i), Leaf: base[i].Leaf, Class: base[i].Class}
-		if v.content.changed(block) || k.Leaf != current[i].Leaf {
-			if err := v.readBlock(block, &k); err != nil {
+		number := slot*index.SlotBlocks + uint64(i)
+		block := storepack.Block{Index: uint8(i), Leaf: base[i].Leaf, Class: base[i].Class}
+
+		// A block is stored if the overlay has changed it, or if the index would otherwise give the
+		// point other content than the base has.
+		if v.content.changed(number) || block.Leaf != current[i].Leaf {
+			if err := v.readBlock(number, &block); err != nil {
 				return err
 			}
-			c.blocks = append(c.blocks, k)
+			content.blocks = append(content.blocks, block)
 		}
 
-		if k.Leaf != base[i].Leaf {
-			*state = state.Replace(v.volume.ID, block, base[i].Leaf, k.Leaf)
+		if block.Leaf != base[i].Leaf {
+			*state = state.Replace(v.volume.ID, number, base[i].Leaf, block.Leaf)
 		}
-		if k.Leaf != 0 {
-			c.nonZero |= 1 << i
+		if block.Leaf != 0 {
+			content.nonZero |= 1 << i
 		}
 
-		differs = differs || k.Leaf != current[i].Leaf
+		differs = differs || block.Leaf != current[i].Leaf
 	}
 
 	if own && !differs {
 		return nil
 	}
-	return visit(&c)
+	return visit(&content)
 }
 
-// readBlock sets the content, the leaf and the class of k from the overlay.
-func (v *insertedVolume) readBlock(block uint64, k *storepack.Block) error {
-	off := int64(block) * leaf.BlockSize
-	if off >= v.volume.Size || v.content.zero.Contains(block) {
-		*k = storepack.Block{Index: k.Index}
+// readBlock sets the content, the leaf and the class of block from the overlay.
+func (v *insertedVolume) readBlock(number uint64, block *storepack.Block) error {
+	off := int64(number) * leaf.BlockSize
+	if off >= v.volume.Size || v.content.zero.Contains(number) {
+		*block = storepack.Block{Index: block.Index}
 		return nil
 	}
 
@@ -283,15 +323,17 @@ func (v *insertedVolume) readBlock(block uint64, k *storepack.Block) error {
 		return err
 	}
 
-	k.Leaf = leaf.Of(data)
-	if k.Leaf == 0 {
-		*k = storepack.Block{Index: k.Index}
+	block.Leaf = leaf.Of(data)
+	if block.Leaf == 0 {
+		*block = storepack.Block{Index: block.Index}
 		return nil
 	}
 
-	k.Data = data
-	if v.content.stored.Contains(block) {
-		k.Class = v.content.classOf(block)
+	block.Data = data
+
+	// An unchanged block keeps the class that it has at the base.
+	if v.content.stored.Contains(number) {
+		block.Class = v.content.classOf(number)
 	}
 	return nil
 }
@@ -318,22 +360,29 @@ func (v *insertedVolume) store(ctx context.Context, progress func()) error {
 	return v.s.Poisoned.Add(v.volume.ID, v.poison)
 }
 
-func (v *insertedVolume) add(c *slotContent) error {
-	for _, k := range c.blocks {
-		if _, n := poison.Find(v.volume.ID, k.Data); n > 0 && (len(v.poison) == 0 || v.poison[len(v.poison)-1] != k.Leaf) {
+// add queues the blocks of a slot. It appends a full batch, and writes the entries when enough of
+// them have accumulated.
+func (v *insertedVolume) add(content *slotContent) error {
+	for _, k := range content.blocks {
+		_, found := poison.Find(v.volume.ID, k.Data)
+		repeated := len(v.poison) > 0 && v.poison[len(v.poison)-1] == k.Leaf
+		if found > 0 && !repeated {
 			v.poison = append(v.poison, k.Leaf)
 		}
 	}
 
-	if err := v.noteZeroes(c); err != nil {
+	if err := v.noteZeroes(content); err != nil {
 		return err
 	}
-	if v.filling.add(&pendingSlot{volume: v.volume.Number, slot: c.slot}, c.blocks); !v.filling.full() {
+
+	v.filling.add(&pendingSlot{volume: v.volume.Number, slot: content.slot}, content.blocks)
+	if !v.filling.full() {
 		return nil
 	}
 	if err := v.appendBatch(); err != nil {
 		return err
 	}
+
 	if len(v.changes) < insertSlots && v.blocks*leaf.BlockSize < insertBytes {
 		return nil
 	}
@@ -343,62 +392,80 @@ func (v *insertedVolume) add(c *slotContent) error {
 // noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. If
 // the volume does not continue from the previous point, it may have started empty after the
 // inserted one, and then no frame says so.
-func (v *insertedVolume) noteZeroes(c *slotContent) error {
+func (v *insertedVolume) noteZeroes(content *slotContent) error {
 	if v.insertion.Continues(v.volume) {
 		return nil
 	}
+
 	var later index.Slot
-	number, err := v.insertion.Later(c.r, v.volume, c.slot, &later)
-	if zero := c.nonZero &^ later.Mask(); err == nil && zero != 0 {
-		v.zeroes.Start(v.volume.Number, number)
-		v.zeroes.AddZeroes(c.slot, zero)
+	number, err := v.insertion.Later(content.r, v.volume, content.slot, &later)
+	if err != nil {
+		return err
 	}
-	return err
+
+	if zero := content.nonZero &^ later.Mask(); zero != 0 {
+		v.zeroes.Start(v.volume.Number, number)
+		v.zeroes.AddZeroes(content.slot, zero)
+	}
+	return nil
 }
 
 // appendBatch appends the frames of the batch that is being filled, after the zeroes that make them
 // harmless to later points.
 func (v *insertedVolume) appendBatch() error {
-	if !v.zeroes.Empty() {
-		_, appended, err := v.s.PackStore.Append(&v.zeroes)
-		if err != nil {
-			return err
-		}
-		v.appended = append(v.appended, appended)
-		if err := cmp.Or(appended.Sync(), v.s.Index.Packs.Register(appended.Pack())); err != nil {
-			return err
-		}
+	if err := v.storeZeroes(); err != nil {
+		return err
 	}
 
-	p := v.filling
-	p.builder.Encrypter = v.encrypter
-	p.builder.Bulk = true
-	p.builder.Hurry = false
+	filled := v.filling
+	filled.builder.Encrypter = v.encrypter
+	filled.builder.Bulk = true
+	filled.builder.Hurry = false
 
-	if p.store(v.s.PackStore, v.point.Number); p.err != nil {
-		return p.err
+	filled.store(v.s.PackStore, v.point.Number)
+	if filled.err != nil {
+		return filled.err
 	}
-	if p.refs != nil {
-		v.appended = append(v.appended, p.appended)
+	if filled.refs != nil {
+		v.appended = append(v.appended, filled.appended)
 	}
 
-	blocks := p.blocks
-	for i := range p.slots {
-		w := &p.slots[i]
-		p.locate(w)
-		change := index.SlotChange{Slot: w.slot, Blocks: w.now}
-		for _, k := range blocks[:w.changed] {
+	// The entries wait in v.changes, because they may be written only after the frames are synced.
+	blocks := filled.blocks
+	for i := range filled.slots {
+		slot := &filled.slots[i]
+		filled.locate(slot)
+		change := index.SlotChange{Slot: slot.slot, Blocks: slot.now}
+		for _, k := range blocks[:slot.changed] {
 			change.Changed |= 1 << k.Index
 		}
-		blocks = blocks[w.changed:]
+		blocks = blocks[slot.changed:]
 		v.changes = append(v.changes, change)
 	}
 
-	v.blocks += int64(p.fresh)
-	v.bytes += p.storedBytes()
-	p.recycle()
+	v.blocks += int64(filled.fresh)
+	v.bytes += filled.storedBytes()
+	filled.recycle()
 	v.filling = batchPool.Get().(*batch)
 	return nil
+}
+
+// storeZeroes durably stores the zeroes that noteZeroes has collected.
+func (v *insertedVolume) storeZeroes() error {
+	if v.zeroes.Empty() {
+		return nil
+	}
+
+	_, appended, err := v.s.PackStore.Append(&v.zeroes)
+	if err != nil {
+		return err
+	}
+	v.appended = append(v.appended, appended)
+
+	if err := appended.Sync(); err != nil {
+		return err
+	}
+	return v.s.Index.Packs.Register(appended.Pack())
 }
 
 // putEntries makes the appended frames durable, and writes their entries.
@@ -413,13 +480,19 @@ func (v *insertedVolume) putEntries() (err error) {
 	}
 
 	v.s.Written.Add(v.bytes)
+
+	// No entry refers to a pack that has only zeroes, so every pack is registered. All batches are
+	// released, even after an error.
 	for _, b := range v.appended {
-		err = errors.Join(err, v.s.Index.Packs.Register(b.Pack())) // it may have only zeroes
+		registerErr := v.s.Index.Packs.Register(b.Pack())
+		err = errors.Join(err, registerErr)
 		b.Release()
 	}
 
-	v.appended, v.changes = nil, nil
-	v.blocks, v.bytes = 0, 0
+	v.appended = nil
+	v.changes = nil
+	v.blocks = 0
+	v.bytes = 0
 	return err
 }
 

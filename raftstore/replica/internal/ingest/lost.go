@@ -69,7 +69,8 @@ func (pb *pointBuilder) putLost(v *newVolume, i uint64, k storepack.BlockHead) e
 // reportLost makes a scrub list the lost blocks of the point, which must be committed.
 func (pb *pointBuilder) reportLost() {
 	if no := pb.lost.frame.Pack; no != 0 {
-		pb.s.Opt.Logger.Error("replica: a point was copied without the blocks that no replica can read", "point", pb.point)
+		pb.s.Opt.Logger.Error("replica: a point was copied without the blocks that no replica can read",
+			"point", pb.point)
 		pb.s.DamagedPacks.Note(no, storepack.ErrNotFound)
 	}
 }

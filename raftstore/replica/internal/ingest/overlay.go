@@ -50,47 +50,53 @@ type overlayVolume struct {
 }
 
 // newOverlay returns an overlay without changes. base is nil for an empty group.
-func newOverlay(s *store.Store, base *store.Point) (*overlay, error) {
-	scratch, err := newScratchFile(s)
+func newOverlay(storage *store.Store, base *store.Point) (*overlay, error) {
+	scratch, err := newScratchFile(storage)
 	if err != nil {
 		return nil, err
 	}
 
-	o := &overlay{scratch: scratch, base: base, volumes: map[ident.VolumeID]*overlayVolume{}}
+	changes := &overlay{scratch: scratch, base: base, volumes: map[ident.VolumeID]*overlayVolume{}}
 	if base == nil {
-		return o, nil
+		return changes, nil
 	}
 
 	for i := range base.Volumes {
 		v := &base.Volumes[i]
-		view := s.View(v, base.Number).WithStandby(base.Group, v.ID).ForIngestion().ForManyCalls()
-		o.volumes[v.ID] = &overlayVolume{o: o, base: view, size: v.Size, regions: map[uint64]int64{}}
+		view := storage.View(v, base.Number).WithStandby(base.Group, v.ID).ForIngestion().ForManyCalls()
+		changes.volumes[v.ID] = &overlayVolume{o: changes, base: view, size: v.Size, regions: map[uint64]int64{}}
 	}
 
-	return o, nil
+	return changes, nil
 }
 
 func (o *overlay) close() error { return o.scratch.file.Close() }
 
 // begin starts a commit.
-func (o *overlay) begin(c *chain.Commit) error {
-	o.next = make(map[ident.VolumeID]*overlayVolume, len(c.Volumes))
+func (o *overlay) begin(commit *chain.Commit) error {
+	o.next = make(map[ident.VolumeID]*overlayVolume, len(commit.Volumes))
 
-	for i := range c.Volumes {
-		id, size := c.Volumes[i].Volume, c.Volumes[i].Size
-		v := o.volumes[id]
-		if v == nil || size < v.size {
-			v = o.emptyVolume(id, size)
+	for i := range commit.Volumes {
+		id := commit.Volumes[i].Volume
+		size := commit.Volumes[i].Size
+
+		// A volume that is new or has become smaller does not continue its earlier content.
+		volume := o.volumes[id]
+		if volume == nil || size < volume.size {
+			volume = o.emptyVolume(id, size)
 		}
 
-		o.next[id] = v
-		if size > v.size && v.size%leaf.BlockSize != 0 { // the leaf of the short last block now covers more bytes
-			if err := v.patch(v.size, nil, 0, classify.SmallData); err != nil {
+		o.next[id] = volume
+
+		// The leaf of a short last block covers more bytes after a resize, so the block counts as
+		// written.
+		if size > volume.size && volume.size%leaf.BlockSize != 0 {
+			if err := volume.patch(volume.size, nil, 0, classify.SmallData); err != nil {
 				return err
 			}
 		}
 
-		v.size = size
+		volume.size = size
 	}
 
 	return nil
@@ -108,20 +114,24 @@ func (o *overlay) emptyVolume(id ident.VolumeID, size int64) *overlayVolume {
 
 // finish makes the changes of the current commit visible.
 func (o *overlay) finish() {
-	for _, v := range o.next {
-		v.second.Xor(&v.written)
-		v.stored.AndNot(&v.zeroed)
-		v.stored.Or(&v.written)
-		v.zero.Or(&v.zeroed)
-		v.zero.AndNot(&v.written)
-		v.written.Clear()
-		v.zeroed.Clear()
+	for _, volume := range o.next {
+		// The place that the commit has written becomes the one that is read.
+		volume.second.Xor(&volume.written)
+
+		volume.stored.AndNot(&volume.zeroed)
+		volume.stored.Or(&volume.written)
+		volume.zero.Or(&volume.zeroed)
+		volume.zero.AndNot(&volume.written)
+
+		volume.written.Clear()
+		volume.zeroed.Clear()
 	}
-	o.volumes, o.next = o.next, nil
+	o.volumes = o.next
+	o.next = nil
 }
 
 // target returns the decoder's view of the current commit.
-func (o *overlay) target(c *chain.Commit) codec.Target {
+func (o *overlay) target(commit *chain.Commit) codec.Target {
 	old := func(id ident.VolumeID) codec.View {
 		if v := o.volumes[id]; v != nil {
 			return v
@@ -136,31 +146,33 @@ func (o *overlay) target(c *chain.Commit) codec.Target {
 		return 0
 	}
 
-	return codec.Target{Old: old, Size: size, Volumes: c.VolumeIDs(), Emit: o.emit}
+	return codec.Target{Old: old, Size: size, Volumes: commit.VolumeIDs(), Emit: o.emit}
 }
 
 // emit implements codec.Target.Emit and copyTarget.
-func (o *overlay) emit(c codec.Chunk) error {
-	v := o.next[c.Volume]
-	if v == nil {
-		return fmt.Errorf("%w: a chunk of volume %s, which the commit does not list", store.ErrMismatch, c.Volume)
+func (o *overlay) emit(chunk codec.Chunk) error {
+	volume := o.next[chunk.Volume]
+	if volume == nil {
+		return fmt.Errorf("%w: a chunk of volume %s, which the commit does not list", store.ErrMismatch, chunk.Volume)
 	}
-	if err := target.CheckRange(c.Off, c.Len, v.size); err != nil || c.Unchanged {
+	if err := target.CheckRange(chunk.Off, chunk.Len, volume.size); err != nil || chunk.Unchanged {
 		return err
 	}
-	if c.Zero {
-		return v.zeroRange(c.Off, c.Off+c.Len, c.Class)
+	if chunk.Zero {
+		return volume.zeroRange(chunk.Off, chunk.Off+chunk.Len, chunk.Class)
 	}
 
-	off, data := c.Off, c.Data
-	if c.Whole != nil {
+	// If the decoder supplies whole blocks, their old content need not be read.
+	off := chunk.Off
+	data := chunk.Data
+	if chunk.Whole != nil {
 		off -= off % leaf.BlockSize
-		data = c.Whole[:min(int64(len(c.Whole)), v.size-off)]
+		data = chunk.Whole[:min(int64(len(chunk.Whole)), volume.size-off)]
 	}
 
 	for len(data) > 0 {
 		n := min(len(data), leaf.BlockSize-int(off%leaf.BlockSize))
-		if err := v.patch(off, data[:n], n, c.Class); err != nil {
+		if err := volume.patch(off, data[:n], n, chunk.Class); err != nil {
 			return err
 		}
 		off += int64(n)
@@ -184,45 +196,55 @@ func (o *overlay) putLost(v *newVolume, i uint64, _ storepack.BlockHead) error {
 // zeroRange zeroes the bytes from off up to end.
 func (v *overlayVolume) zeroRange(off, end int64, class classify.Class) error {
 	for off < end {
-		n := min(end-off, leaf.BlockSize-off%leaf.BlockSize)
-		if n < leaf.BlockSize {
-			if err := v.patch(off, nil, int(n), class); err != nil {
+		// Part of a block is written like data. Whole blocks need only the bitmaps, so that a large
+		// discard is cheap.
+		length := min(end-off, leaf.BlockSize-off%leaf.BlockSize)
+		if length < leaf.BlockSize {
+			if err := v.patch(off, nil, int(length), class); err != nil {
 				return err
 			}
 		} else {
-			n = (end - off) / leaf.BlockSize * leaf.BlockSize
-			first, last := uint64(off/leaf.BlockSize), uint64((off+n)/leaf.BlockSize)
+			length = (end - off) / leaf.BlockSize * leaf.BlockSize
+			first := uint64(off / leaf.BlockSize)
+			last := uint64((off + length) / leaf.BlockSize)
 			v.zeroed.AddRange(first, last)
 			v.written.RemoveRange(first, last)
 		}
 
-		off += n
+		off += length
 	}
 
 	return nil
 }
 
-// patch writes n bytes at off, within one block. They are data, or zeroes if data is nil.
-func (v *overlayVolume) patch(off int64, data []byte, n int, class classify.Class) error {
-	i, at := uint64(off/leaf.BlockSize), int(off%leaf.BlockSize)
+// patch writes length bytes at off, within one block. They are data, or zeroes if data is nil.
+func (v *overlayVolume) patch(off int64, data []byte, length int, class classify.Class) error {
+	number := uint64(off / leaf.BlockSize)
+	within := int(off % leaf.BlockSize)
 	block := v.o.patched[:]
-	if n < leaf.BlockSize {
-		if err := v.readLatest(i, block); err != nil {
+
+	// The rest of the block may have been changed by an earlier chunk of the same commit.
+	if length < leaf.BlockSize {
+		if err := v.readLatest(number, block); err != nil {
 			return err
 		}
 	}
 
-	clear(block[at : at+n])
-	copy(block[at:], data)
-	if err := v.o.scratch.write(v.place(i, !v.second.Contains(i)), block); err != nil {
+	clear(block[within : within+length])
+	copy(block[within:], data)
+
+	// The decoder may still read the old content, so the block goes to its other place.
+	if err := v.o.scratch.write(v.place(number, !v.second.Contains(number)), block); err != nil {
 		return err
 	}
 
-	v.written.Add(i)
-	v.zeroed.Remove(i)
-	if class = min(class, classify.LargeData); !v.classes[class].Contains(i) {
-		v.classes[v.classOf(i)].Remove(i)
-		v.classes[class].Add(i)
+	v.written.Add(number)
+	v.zeroed.Remove(number)
+
+	class = min(class, classify.LargeData)
+	if !v.classes[class].Contains(number) {
+		v.classes[v.classOf(number)].Remove(number)
+		v.classes[class].Add(number)
 	}
 
 	return nil
@@ -268,29 +290,31 @@ func (v *overlayVolume) readLatest(i uint64, block []byte) error {
 func (v *overlayVolume) changed(i uint64) bool { return v.stored.Contains(i) || v.zero.Contains(i) }
 
 // ReadAt implements codec.View. It does not see the changes of the current commit.
-func (v *overlayVolume) ReadAt(p []byte, off int64) error {
-	for len(p) > 0 {
-		i, at := uint64(off/leaf.BlockSize), int(off%leaf.BlockSize)
-		n := min(len(p), leaf.BlockSize-at)
+func (v *overlayVolume) ReadAt(buf []byte, off int64) error {
+	for len(buf) > 0 {
+		number := uint64(off / leaf.BlockSize)
+		within := int(off % leaf.BlockSize)
+		length := min(len(buf), leaf.BlockSize-within)
 		switch {
-		case v.stored.Contains(i):
-			if err := v.o.scratch.read(v.place(i, v.second.Contains(i)), v.o.block[:]); err != nil {
+		case v.stored.Contains(number):
+			if err := v.o.scratch.read(v.place(number, v.second.Contains(number)), v.o.block[:]); err != nil {
 				return err
 			}
-			copy(p[:n], v.o.block[at:])
-		case v.base == nil || v.zero.Contains(i):
-			clear(p[:n])
+			copy(buf[:length], v.o.block[within:])
+		case v.base == nil || v.zero.Contains(number):
+			clear(buf[:length])
 		default:
-			for next := i + 1; n < len(p) && !v.changed(next); next++ { // neighbours usually share a frame
-				n = min(len(p), n+leaf.BlockSize)
+			// Unchanged neighbours are read in one call, because they usually share a frame.
+			for next := number + 1; length < len(buf) && !v.changed(next); next++ {
+				length = min(len(buf), length+leaf.BlockSize)
 			}
-			if err := v.base.ReadAt(p[:n], off); err != nil {
+			if err := v.base.ReadAt(buf[:length], off); err != nil {
 				return err
 			}
 		}
 
-		p = p[n:]
-		off += int64(n)
+		buf = buf[length:]
+		off += int64(length)
 	}
 
 	return nil

@@ -78,7 +78,9 @@ type newBlock struct {
 }
 
 // newPointBuilder starts to ingest a point on top of base. newest is the group's newest point.
-func (in *ingester) newPointBuilder(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*pointBuilder, error) {
+func (in *ingester) newPointBuilder(
+	l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point,
+) (*pointBuilder, error) {
 	pb := &pointBuilder{
 		s:       in.s,
 		opt:     in.opt,

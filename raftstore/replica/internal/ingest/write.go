@@ -228,10 +228,14 @@ func (pb *pointBuilder) verify() error {
 	return errors.Join(errs...)
 }
 
-// commit makes the point durable and visible in the index. It gives up the turn t before it waits
+// commit makes the point durable and visible in the index. It gives up its turn before it waits
 // for the sync.
-func (pb *pointBuilder) commit(t *turn) (*store.Point, error) {
-	if err := errors.Join(pb.storePoison(), pb.s.AddReferences(pb.lost.references)); err != nil {
+func (pb *pointBuilder) commit(turn *turn) (*store.Point, error) {
+	// The poison and the references must be durable before the index has the point.
+	if err := pb.storePoison(); err != nil {
+		return nil, errors.Join(err, pb.abort())
+	}
+	if err := pb.s.AddReferences(pb.lost.references); err != nil {
 		return nil, errors.Join(err, pb.abort())
 	}
 
@@ -241,39 +245,45 @@ func (pb *pointBuilder) commit(t *turn) (*store.Point, error) {
 		}
 	}
 
-	p := &index.Point{Point: pb.point, Number: pb.e.Number, Commit: pb.e.Commit.Encode()}
+	point := &index.Point{Point: pb.point, Number: pb.e.Number, Commit: pb.e.Commit.Encode()}
 	if pb.base != nil {
-		p.Base = pb.base.Number
+		point.Base = pb.base.Number
 	}
 
 	for i := range pb.e.Commit.Volumes {
 		v := pb.volumes[pb.e.Commit.Volumes[i].Volume]
-		p.Volumes = append(p.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
+		point.Volumes = append(point.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
 	}
 
 	record := storepack.Builder{Encrypter: pb.encrypter}
-	record.Record(index.EncodePoint(p))
+	record.Record(index.EncodePoint(point))
 
 	_, batch, err := pb.s.PackStore.Append(&record)
-	if err == nil {
-		pb.appended = append(pb.appended, batch)
-		t.leave()
-		err = storepack.SyncAll(pb.appended)
-	}
-
 	if err != nil {
 		return nil, errors.Join(err, pb.abort())
 	}
+	pb.appended = append(pb.appended, batch)
 
-	if err = pb.intake.Commit(p); err == nil {
-		pb.publishPoison(p)
-		pb.reportLost()
-		err = pb.s.Index.Packs.Register(batch.Pack())
+	// The index must not refer to frames that a crash could lose.
+	turn.leave()
+	if err := storepack.SyncAll(pb.appended); err != nil {
+		return nil, errors.Join(err, pb.abort())
 	}
 
+	err = pb.publish(point, batch.Pack())
 	pb.end()
 	if err = errors.Join(err, pb.reader.Close()); err != nil {
 		return nil, fmt.Errorf("point %v: %w", pb.point, err)
 	}
-	return &store.Point{Point: p, Decoded: pb.e.Commit}, nil
+	return &store.Point{Point: point, Decoded: pb.e.Commit}, nil
+}
+
+// publish makes a point visible whose frames are durable. recordPack holds the point's record.
+func (pb *pointBuilder) publish(point *index.Point, recordPack uint32) error {
+	if err := pb.intake.Commit(point); err != nil {
+		return err
+	}
+	pb.publishPoison(point)
+	pb.reportLost()
+	return pb.s.Index.Packs.Register(recordPack)
 }
