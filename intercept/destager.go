@@ -55,32 +55,41 @@ func (d *destager) run() {
 	defer close(d.ended)
 
 	for {
-		l, kept := d.await()
-		if l == nil {
+		oldest, kept := d.await()
+		if oldest == nil {
 			return
 		}
 
-		err := d.destage(l, kept)
+		err := d.destage(oldest, kept)
+
+		// A read error counts against the data only if the disk is online, which a successful sync
+		// shows.
 		if !isDamage(err) || !unreadable(err) {
 			d.writer.readFailures = 0
-		} else if d.ledger.refresh() == nil { // a successful sync shows that the disk is online
+		} else if d.ledger.refresh() == nil {
 			d.writer.readFailures++
 		}
 
-		news := d.space.note(err)
+		// A full disk can last for many attempts, so only its beginning and its end are logged.
+		changed := d.space.note(err)
 		switch {
-		case err != nil && news:
+		case err != nil && changed:
 			d.logger.Error("the disk has no space for the hosts' writes; retrying until it has", "err", err)
 		case err != nil && !vfs.IsNoSpace(err):
 			d.logger.Warn("destage failed; trying again", "err", err)
-		case err == nil && news:
+		case err == nil && changed:
 			d.logger.Info("there is space on the disk again")
 		}
 
-		if vfs.IsNoSpace(err) && d.log.Err() == nil {
-			d.abandon(l)
+		if err == nil {
+			continue
 		}
-		if err != nil && (d.log.Err() != nil || !d.pause(d.retry)) {
+
+		// Every failure is retried until the log fails or the group is closed.
+		if vfs.IsNoSpace(err) && d.log.Err() == nil {
+			d.abandon(oldest)
+		}
+		if d.log.Err() != nil || !d.pause(d.retry) {
 			return
 		}
 	}
@@ -100,14 +109,17 @@ func (d *destager) pause(wait time.Duration) bool {
 
 // await waits until the oldest layer can be destaged: it is complete, it is committed or the log
 // overflows, and no reader of an older state remains. kept is the end of an earlier point that must
-// stay readable, or 0 if there is none. l is nil if the group is closed or has failed.
-func (d *destager) await() (l *layer, kept ident.Seq) {
+// stay readable, or 0 if there is none. oldest is nil if the group is closed or has failed.
+func (d *destager) await() (oldest *layer, kept ident.Seq) {
 	for {
+		// The channel is taken before the state is examined, so that no change is missed.
 		changed := d.stacks.next()
 		held := d.recycle()
 		d.evict()
 		overflow, urgent := d.overflow()
 
+		// No change of the stacks announces the end of the following waits, so they need a timer.
+		// An overflow does not wait for a batch.
 		var again <-chan time.Time
 		if d.tendShadows() {
 			again = time.After(d.retry)
@@ -118,14 +130,15 @@ func (d *destager) await() (l *layer, kept ident.Seq) {
 		} else if delay := d.batchDelay(); delay > 0 && !overflow {
 			again = time.After(delay)
 		} else {
-			l, kept = d.destageable(overflow, urgent && !held)
+			oldest, kept = d.destageable(overflow, urgent && !held)
 		}
 
-		if d.log.Err() != nil || d.closing() { // the remaining layers are safe in the log
+		// Closing does not wait for the remaining layers, which are safe in the log.
+		if d.log.Err() != nil || d.closing() {
 			return nil, 0
 		}
-		if l != nil {
-			return l, kept
+		if oldest != nil {
+			return oldest, kept
 		}
 
 		select {
@@ -149,124 +162,145 @@ func (d *destager) closing() bool {
 
 // destageable returns the oldest layer if it may be destaged now, and marks it busy so that it is
 // not merged. The layer that ends the newest round overflows only if that is urgent.
-func (d *destager) destageable(overflow, urgent bool) (l *layer, kept ident.Seq) {
+func (d *destager) destageable(overflow, urgent bool) (oldest *layer, kept ident.Seq) {
 	d.stacks.Lock()
 	defer d.stacks.Unlock()
 
-	l = d.stacks.current.Load().layers[0]
-	committed := l.end <= d.ledger.committedEnd()
-	overflow = overflow && (urgent || !d.stacks.rounds.endsNewest(l))
-	if !l.complete.Load() || !committed && !overflow || d.stacks.olderThanLocked(l.end, !committed) {
+	oldest = d.stacks.current.Load().layers[0]
+	committed := oldest.end <= d.ledger.committedEnd()
+	mayOverflow := urgent || !d.stacks.rounds.endsNewest(oldest)
+	overflows := overflow && mayOverflow
+	due := committed || overflows
+	if !oldest.complete.Load() || !due || d.stacks.olderThanLocked(oldest.end, !committed) {
 		return nil, 0
 	}
 
-	l.busy = true
+	// An uncommitted layer may overwrite blocks that are still needed for replication, so destage
+	// must save them first.
+	oldest.busy = true
 	if !committed {
-		kept = d.shadows.keptBeforeLocked(l.end)
+		kept = d.shadows.keptBeforeLocked(oldest.end)
 	}
 
 	d.stacks.saving = kept
-	return l, kept
+	return oldest, kept
 }
 
 // recycle frees the log segments that neither a recovery nor a reader needs. held is true if a
 // reader keeps a part that is already destaged; the stacks change when it is done.
 func (d *destager) recycle() (held bool) {
 	d.ledger.Lock()
-	floor, seq := d.ledger.state.Start.Pos, d.ledger.state.Start.Seq
+	floor := d.ledger.state.Start.Pos
+	seq := d.ledger.state.Start.Seq
 	d.ledger.Unlock()
+
 	d.stacks.Lock()
 	oldest := d.stacks.oldestPosLocked()
 	d.stacks.Unlock()
+
 	d.log.Free(min(floor, oldest), seq)
 	return oldest < floor
 }
 
-// destage moves l, the oldest layer, to the base. It first saves the blocks of the point kept that
-// l overwrites. It then makes the content and leaves durable, updates the checkpoint, and drops the
-// layer. It can be repeated after a failure or crash at any step.
-func (d *destager) destage(l *layer, kept ident.Seq) error {
+// destage moves the oldest layer to the base. It first saves the blocks of the point kept that the
+// layer overwrites. It then makes the content and leaves durable, updates the checkpoint, and drops
+// the layer. It can be repeated after a failure or crash at any step.
+func (d *destager) destage(oldest *layer, kept ident.Seq) error {
 	d.working.Lock()
 	defer d.working.Unlock()
 
-	d.writer.leavesOnly = d.writer.dir.mode() == HashesOnly && l.end <= d.ledger.committedEnd()
+	// Without a local copy, the content is dropped, but only if the provider has it.
+	d.writer.leavesOnly = d.writer.dir.mode() == HashesOnly && oldest.end <= d.ledger.committedEnd()
+
 	d.began = time.Now()
-	d.throttle.begin(d.logBytes(l), d.began)
-	d.burst.begin(d.logBytes(l), d.began)
+	d.throttle.begin(d.logBytes(oldest), d.began)
+	d.burst.begin(d.logBytes(oldest), d.began)
 	defer func() { d.throttle.end(time.Now()) }()
 
-	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
+	overflows := oldest.end > d.ledger.committedEnd() && d.ledger.replicating.Load()
+	d.writer.begin(oldest, kept != 0, overflows)
 	defer d.writer.end()
 
-	if err := d.log.Sync(l.end); err != nil {
+	// The base must never hold a write that a crash could remove from the log.
+	if err := d.log.Sync(oldest.end); err != nil {
 		return err
 	}
-	if l.end > d.ledger.committedEnd() && l.first == kept+1 { // an epoch can begin here
-		d.arrivals.note(d.ledger.committedEnd(), l.first, l.began)
+
+	if oldest.end > d.ledger.committedEnd() && oldest.first == kept+1 { // an epoch can begin here
+		d.arrivals.note(d.ledger.committedEnd(), oldest.first, oldest.began)
 	}
 
-	err := d.writer.save(l, kept)
+	// The order makes a crash harmless: the old blocks are saved before they are overwritten, and a
+	// recovery replays the layer until the checkpoint has moved past it.
+	err := d.writer.save(oldest, kept)
 	d.stacks.saved()
 	if err != nil {
 		return latchSync(d.log, err)
 	}
-	if err := d.writer.write(l); err != nil {
+	if err := d.writer.write(oldest); err != nil {
 		return err
 	}
-	if err := d.moveStart(l); err != nil {
+	if err := d.moveStart(oldest); err != nil {
 		return err
 	}
 
+	// The base now includes the layer, so readers and a recovery no longer need its part of the
+	// log.
 	d.throttle.advance(1)
 	d.writer.clearPartial()
-	d.stacks.drop(l)
+	d.stacks.drop(oldest)
 	d.shadows.prune()
-	d.removeDeleted(l.after)
+	d.removeDeleted(oldest.after)
 	d.recycle()
 	return nil
 }
 
-// abandon stops destaging l after the disk ran full, so that l can be merged with later layers. The
-// log still covers the ranges that were already written to the base.
-func (d *destager) abandon(l *layer) {
-	if d.writer.finishAttempt(l) != nil {
-		return // l is retried unmerged
+// abandon stops destaging the oldest layer after the disk ran full, so that the layer can be merged
+// with later layers. The log still covers the ranges that were already written to the base.
+func (d *destager) abandon(oldest *layer) {
+	if d.writer.finishAttempt(oldest) != nil {
+		return // the layer is retried unmerged
 	}
 	d.writer.clearPartial()
 	d.stacks.Lock()
-	l.busy = false
+	oldest.busy = false
 	d.stacks.Unlock()
-	d.merger.mergeOldestIf(func([]*layer) bool { return true }) // later layers may hold discards that free space
+
+	// Later layers may hold discards that free space.
+	d.merger.mergeOldestIf(func([]*layer) bool { return true })
 }
 
-// moveStart durably records in the checkpoint that the base includes l. If l ends at a named point
-// that is not committed yet, the same update creates a shadow, so that the point can still be
-// committed.
-func (d *destager) moveStart(l *layer) error {
+// moveStart durably records in the checkpoint that the base includes the destaged layer. If that
+// layer ends at a named point that is not committed yet, the same update creates a shadow, so that
+// the point can still be committed.
+func (d *destager) moveStart(destaged *layer) error {
 	change := func(s *checkpoint.State) {
-		s.Start.Pos, s.Start.Seq = l.endPos, l.end+1
-		s.NextNumber, s.Volumes = l.after.next, slices.Clone(l.after.volumes)
-		first := d.log.Segment(l.endPos)
+		s.Start.Pos = destaged.endPos
+		s.Start.Seq = destaged.end + 1
+		s.NextNumber = destaged.after.next
+		s.Volumes = slices.Clone(destaged.after.volumes)
+		first := d.log.Segment(destaged.endPos)
 		s.Start.Cuts = slices.DeleteFunc(s.Start.Cuts, func(c wal.Cut) bool { return c.Segment < first })
 	}
 
-	if !d.stacks.keepsEnd(l) || l.end <= d.ledger.committedEnd() {
+	if !d.stacks.keepsEnd(destaged) || destaged.end <= d.ledger.committedEnd() {
 		return d.ledger.update(change)
 	}
 
+	// A snapshot is given up before it can take a shadow that replication itself needs.
 	if len(*d.shadows.chain.Load()) >= checkpoint.ShadowsMax-shadowsReserved {
-		d.logger.Warn("too many snapshots are waiting to be sent; one is dropped", "name", l.name)
+		d.logger.Warn("too many snapshots are waiting to be sent; one is dropped", "name", destaged.name)
 		return d.ledger.update(change)
 	}
 
-	return d.shadows.add(&shadow{
-		end:      l.end,
-		name:     l.name,
-		sealedAt: l.sealedAt,
-		table:    l.after,
+	point := &shadow{
+		end:      destaged.end,
+		name:     destaged.name,
+		sealedAt: destaged.sealedAt,
+		table:    destaged.after,
 		files:    make(map[uint32]*base),
-	},
-		change)
+	}
+	return d.shadows.add(point, change)
 }
 
 // removeDeleted removes the files of deleted volumes: those that were created before t, the volume
@@ -299,7 +333,8 @@ func (d *destager) overflow() (on, urgent bool) {
 	// A log can be full below its budget: other groups hold the budget, it is lost in the unused
 	// ends of segments, or the disk is full. In the last case, only an adopted image has space for
 	// the writes.
-	if full, noSpace := d.log.Full(); !full.IsZero() && (noSpace == nil || d.bases.anyAdopted()) {
+	fullSince, noSpace := d.log.Full()
+	if !fullSince.IsZero() && d.destagingFreesLog(noSpace) {
 		urgent = true
 	}
 
@@ -309,7 +344,10 @@ func (d *destager) overflow() (on, urgent bool) {
 		urgent = true
 	}
 
-	on = urgent || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.throttle.delayedRecently(time.Now()))
+	on = urgent
+	if !urgent && d.overflowing {
+		on = d.aboveLowerMark(used, budget)
+	}
 	if on && !d.overflowing {
 		d.logger.Warn("the write log is filling up; epochs are destaged before they are committed",
 			"used", used, "budget", budget)
@@ -317,6 +355,20 @@ func (d *destager) overflow() (on, urgent bool) {
 
 	d.overflowing = on
 	return on, urgent
+}
+
+// destagingFreesLog reports whether destaging can make space in a full log. noSpace is the error of
+// a full disk, or nil.
+func (d *destager) destagingFreesLog(noSpace error) bool {
+	return noSpace == nil || d.bases.anyAdopted()
+}
+
+// aboveLowerMark reports whether an overflow that has begun must continue.
+func (d *destager) aboveLowerMark(used, budget int64) bool {
+	if used > budget/4*overflowTo {
+		return true
+	}
+	return used > budget/4 && d.throttle.delayedRecently(time.Now())
 }
 
 // logBytes returns the amount of log space that a complete layer uses.
@@ -348,9 +400,11 @@ func (p *hostLoad) sample(tail int64, now time.Time) bool {
 	if passed < paceTick {
 		return p.busy
 	}
+
 	grown := float64(tail - p.tail)
 	p.busy = !p.at.IsZero() && grown > paceBusy*passed.Seconds()
-	p.at, p.tail = now, tail
+	p.at = now
+	p.tail = tail
 	return p.busy
 }
 
@@ -372,19 +426,28 @@ func (d *destager) busy() bool { return !d.foreground && d.pace.sample(d.log.Log
 // and the next layer is not due yet.
 func (d *destager) hasSlack() bool {
 	next := d.stacks.current.Load().layers[1]
-	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
+	due := next.complete.Load() && d.needsNoCommit(next)
+
 	limit := slackTimeMax
 	if due && d.burst.waiters.Load() == 0 && d.batchable(next) { // it waits for the next batch anyway
-		due, limit = false, d.batchTime
+		due = false
+		limit = d.batchTime
 	}
+
 	used, budget := d.log.Used()
 	return !due && used < budget/4 && time.Since(d.began) < limit && !d.closing()
+}
+
+// needsNoCommit reports whether l is committed, or belongs to a group that is not replicated.
+func (d *destager) needsNoCommit(l *layer) bool {
+	return l.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load()
 }
 
 // progress records the completed fraction of the layer, and blocks while destaging should yield.
 func (d *destager) progress(share float64) {
 	d.throttle.advance(share)
 	d.burst.advance(share, time.Now())
+
 	for d.shouldYield() || d.shouldYieldToFlushes() {
 		began := time.Now()
 		if !d.pause(paceTick) {
@@ -392,6 +455,7 @@ func (d *destager) progress(share float64) {
 		}
 		d.throttle.excludePause(time.Since(began))
 	}
+
 	d.burst.resume(time.Now())
 }
 
@@ -403,15 +467,15 @@ type spaceStatus struct {
 
 // note records the result of a destage attempt, and reports whether the disk changed between full
 // and not full.
-func (s *spaceStatus) note(err error) (news bool) {
+func (s *spaceStatus) note(err error) (changed bool) {
 	s.Lock()
 	defer s.Unlock()
 	if !vfs.IsNoSpace(err) {
 		err = nil
 	}
-	news = (err == nil) != (s.base == nil)
+	changed = (err == nil) != (s.base == nil)
 	s.base = err
-	return news
+	return changed
 }
 
 // noSpace returns the error text if the disk is full, and the time since which writes have been

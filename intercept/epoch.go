@@ -135,35 +135,36 @@ func (o *outbox) take(ctx context.Context) (*Epoch, error) {
 	return o.describe(e, nil)
 }
 
-// describe makes the pinned epoch e durable and lists its changes. before is the preceding epoch if
-// that is not committed yet, and otherwise nil.
-func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
-	if err := o.log.Sync(e.end); err != nil {
-		o.returnEpoch(e)
+// describe makes a pinned epoch durable and lists its changes. before is the preceding
+// epoch if that is not committed yet, and otherwise nil.
+func (o *outbox) describe(epoch, before *Epoch) (*Epoch, error) {
+	// The provider must never get a write that a crash could remove from the log.
+	if err := o.log.Sync(epoch.end); err != nil {
+		o.returnEpoch(epoch)
 		return nil, deviceError(err)
 	}
 
-	e.taken = o.now()
-	o.labelRound(e)
-	if err := o.firstSyncs.choosePieces(e, before); err != nil {
-		o.returnEpoch(e)
+	epoch.taken = o.now()
+	o.labelRound(epoch)
+	if err := o.firstSyncs.choosePieces(epoch, before); err != nil {
+		o.returnEpoch(epoch)
 		return nil, err
 	}
 
 	o.stacks.Lock()
-	e.new.pieces = e.pieces
+	epoch.new.pieces = epoch.pieces
 	o.stacks.Unlock()
 
-	for i := range e.after.volumes {
-		v, err := o.epochVolume(e, &e.after.volumes[i])
+	for i := range epoch.after.volumes {
+		v, err := o.epochVolume(epoch, &epoch.after.volumes[i])
 		if err != nil {
-			o.returnEpoch(e)
+			o.returnEpoch(epoch)
 			return nil, err
 		}
-		e.vols = append(e.vols, v)
+		epoch.vols = append(epoch.vols, v)
 	}
 
-	return e, nil
+	return epoch, nil
 }
 
 // await waits for a sealed, uncommitted epoch and pins it.
@@ -178,7 +179,8 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 			return e, err
 		}
 
-		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // the first sync has data to send even if no host writes
+		// A first sync has data to send even if no host writes, and needs an epoch to carry it.
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) {
 			if err := o.sealer.sealEmpty(ctx); err != nil {
 				return nil, err
 			}
@@ -201,7 +203,7 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 // An epoch has at most one layer, so gather first merges the layers that wait. A merge takes long,
 // and therefore runs without the stacks lock. The destager may take the oldest layer meanwhile. The
 // merged layer is then discarded, and the loop starts again.
-func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
+func (o *outbox) gather() (epoch *Epoch, changed chan struct{}, err error) {
 	o.merger.Lock()
 	defer o.merger.Unlock()
 
@@ -212,9 +214,9 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 		run := upTo(o.runLocked(), end)
 		unmerged := o.layersToMergeLocked(run)
 		if len(unmerged) == 0 {
-			e, err = o.epochLocked(run)
+			epoch, err = o.epochLocked(run)
 			o.stacks.Unlock()
-			return e, changed, err
+			return epoch, changed, err
 		}
 		o.stacks.Unlock()
 		o.stacks.replace(unmerged, mergeLayers(unmerged))
@@ -228,7 +230,8 @@ func (o *outbox) layersToMergeLocked(run []*layer) []*layer {
 		return nil
 	}
 
-	oldest, newest := run[0], run[len(run)-1]
+	oldest := run[0]
+	newest := run[len(run)-1]
 	span := o.sealer.currentSpan()
 	endsInsideRound := !o.stacks.rounds.mayEnd(oldest.name, oldest.end)
 	switch {
@@ -259,12 +262,20 @@ func (o *outbox) layersToMergeLocked(run []*layer) []*layer {
 // data, or 0 if it can include all sealed layers. The merger must be locked.
 func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	o.stacks.Lock()
-	run, skipped, rounds := o.stacks.runLocked(after), o.stacks.skipped, o.stacks.rounds
+	run := o.stacks.runLocked(after)
+	skipped := o.stacks.skipped
+	rounds := o.stacks.rounds
 	o.stacks.Unlock()
-	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) {
-		if l := bulk[len(bulk)-1]; l.end > skipped && !o.sealer.currentSpan().splits(l.end) && rounds.mayEnd(l.name, l.end) {
-			return l.end
-		}
+
+	bulk := o.merger.bulkOf(run)
+	if len(bulk) >= len(run) {
+		return 0
+	}
+
+	// The limit is ignored if it falls at a place where no epoch may end.
+	last := bulk[len(bulk)-1]
+	if last.end > skipped && !o.sealer.currentSpan().splits(last.end) && rounds.mayEnd(last.name, last.end) {
+		return last.end
 	}
 	return 0
 }
@@ -284,100 +295,145 @@ func upTo(run []*layer, end ident.Seq) []*layer {
 func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 	committed := o.ledger.committedEnd()
 	bottom := o.stacks.current.Load().layers[0]
-	e := &Epoch{shadows: o.shadows, first: committed + 1}
-	s := o.shadows.keptPointLocked(o.sealer.currentSpan())
+	epoch := &Epoch{shadows: o.shadows, first: committed + 1}
+
+	kept := o.shadows.keptPointLocked(o.sealer.currentSpan())
 	switch {
-	case s != nil && s.name == "": // the time of the seal is no longer known
-		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
-	case s != nil:
-		e.end, e.name, e.sealedAt, e.after = s.end, s.name, s.sealedAt, s.table
+	case kept != nil && kept.name == "": // the time of the seal is no longer known
+		epoch.end = kept.end
+		epoch.sealedAt = o.now()
+		epoch.after = kept.table
+	case kept != nil:
+		epoch.end = kept.end
+		epoch.name = kept.name
+		epoch.sealedAt = kept.sealedAt
+		epoch.after = kept.table
 	case len(run) > 0:
-		e.layer = run[0]
-		e.end, e.name, e.sealedAt, e.after = e.layer.end, e.layer.name, e.layer.sealedAt, e.layer.after
+		epoch.layer = run[0]
+		epoch.end = epoch.layer.end
+		epoch.name = epoch.layer.name
+		epoch.sealedAt = epoch.layer.sealedAt
+		epoch.after = epoch.layer.after
 	case bottom.first-1 > committed:
-		e.end, e.sealedAt, e.after = bottom.first-1, o.now(), bottom.before
+		epoch.end = bottom.first - 1
+		epoch.sealedAt = o.now()
+		epoch.after = bottom.before
 	default:
 		return nil, nil
 	}
 
-	// A shadow without a name is at the end of an epoch that was handed out before, so no round is
-	// open there.
-	if o.sealer.currentSpan().splits(e.end) || s == nil && !o.stacks.rounds.mayEnd(e.name, e.end) {
+	// No epoch may end inside a span or a round. A shadow without a name is at the end of an epoch
+	// that was handed out before, so no round is open there.
+	if o.sealer.currentSpan().splits(epoch.end) {
+		return nil, nil
+	}
+	if kept == nil && !o.stacks.rounds.mayEnd(epoch.name, epoch.end) {
 		return nil, nil
 	}
 
-	var err error
-	if e.before, err = o.shadows.tableAtLocked(committed); err != nil {
+	before, err := o.shadows.tableAtLocked(committed)
+	if err != nil {
 		return nil, err
 	}
-	if e.layer != nil {
-		e.layer.handedOut.Store(true)
+	epoch.before = before
+	if epoch.layer != nil {
+		epoch.layer.handedOut.Store(true)
 	}
 
-	e.old, e.new = o.content.pinLocked(committed, e.before), o.content.pinLocked(e.end, e.after)
-	return e, nil
+	// The pins keep both ends readable until the epoch is released.
+	epoch.old = o.content.pinLocked(committed, epoch.before)
+	epoch.new = o.content.pinLocked(epoch.end, epoch.after)
+	return epoch, nil
 }
 
-func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
-	b := o.bases.get(info.Number)
-	v := EpochVolume{
+// epochVolume describes what an epoch changes in one volume.
+func (o *outbox) epochVolume(epoch *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
+	stored := o.bases.get(info.Number)
+	oldSize := epoch.before.size(info.Number)
+	oldView := &view{pin: epoch.old, base: stored, size: oldSize}
+	newView := &view{pin: epoch.new, base: stored, size: info.Size}
+	volume := EpochVolume{
 		ID:        info.ID,
 		Name:      nameInPoints(info.Name),
 		Size:      info.Size,
-		OldSize:   e.before.size(info.Number),
+		OldSize:   oldSize,
 		BlockSize: info.BlockSize,
-		Created:   e.before.find(info.Number) == nil,
-		HasLeaves: b != nil && b.leaves.Default() == leaf.DefaultZero,
-		Partial:   ident.IsIncoming(info.Name) || e.partial,
-		Old:       &view{pin: e.old, base: b, size: e.before.size(info.Number)},
-		New:       &view{pin: e.new, base: b, size: info.Size},
+		Created:   epoch.before.find(info.Number) == nil,
+		HasLeaves: stored != nil && stored.leaves.Default() == leaf.DefaultZero,
+		Partial:   ident.IsIncoming(info.Name) || epoch.partial,
+		Old:       oldView,
+		New:       newView,
 	}
 
-	pc := e.pieces[info.Number]
-	if pc != nil {
-		v.Old.(*view).unsent, v.New.(*view).unsent = pc.before, pc.next
-		v.Old.(*view).unknown, v.Compare = pc.resend, pc.resend
+	syncPiece := epoch.pieces[info.Number]
+	if syncPiece != nil {
+		// During a first sync, both views hide what the provider lacks.
+		oldView.unsent = syncPiece.before
+		newView.unsent = syncPiece.next
+
+		// If the record of sent ranges is lost, the old content is unknown.
+		oldView.unknown = syncPiece.resend
+		volume.Compare = syncPiece.resend
 	}
 
-	written := new(extent.Sealed)
-	if e.layer != nil {
-		written = e.layer.sealed(info.Number)
-		if w := e.layer.volume(info.Number); w != nil {
-			v.HostBytes = w.hostBytes.Load()
-			v.PayloadBytes = w.payload.Load()
-		}
+	written, err := o.hostWrites(epoch, info, stored, &volume)
+	if err != nil {
+		return volume, err
 	}
 
-	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
-		passed, lost, err := o.shadows.dirty(b, target.Range{Len: info.Size}, info.Size, e.first-1, e.end)
-		if err != nil {
-			return v, fmt.Errorf("volume %q: %w", info.Name, err)
-		}
-		if v.Compare = v.Compare || lost; !lost {
-			v.HostBytes += passed.Bytes()
-		}
-		written = extent.Merge(written, passed)
-	}
-
-	if pc != nil {
-		v.HostOnly = &EpochVolume{
-			ID:      v.ID,
-			Size:    v.Size,
+	if syncPiece == nil {
+		volume.Extents = extentsOf(written)
+	} else {
+		volume.HostOnly = &EpochVolume{
+			ID:      volume.ID,
+			Size:    volume.Size,
 			Extents: extentsOf(written),
-			Old:     &view{pin: e.old, base: b, size: v.OldSize},
-			New:     &view{pin: e.new, base: b, size: v.Size},
+			Old:     &view{pin: epoch.old, base: stored, size: volume.OldSize},
+			New:     &view{pin: epoch.new, base: stored, size: volume.Size},
 		}
-		written = extent.Merge(written, pc.ranges)
+
+		// A host's write to a range that is still unsent is left to the piece that carries the
+		// range.
+		written = extent.Merge(written, syncPiece.ranges)
+		volume.Extents = visible(extentsOf(written), syncPiece.next)
+		volume.Partial = syncPiece.next.Bytes() > 0
 	}
 
-	v.Extents = extentsOf(written)
-	if pc != nil {
-		v.Extents, v.Partial = visible(v.Extents, pc.next), pc.next.Bytes() > 0
+	oldView.prefetching(written, volume.Extents)
+	newView.prefetching(written, volume.Extents)
+	return volume, nil
+}
+
+// hostWrites returns the ranges of a volume that hosts wrote during an epoch, and counts their
+// bytes in volume. It sets volume.Compare if the record of those ranges is lost.
+func (o *outbox) hostWrites(
+	epoch *Epoch, info *checkpoint.Volume, stored *base, volume *EpochVolume,
+) (*extent.Sealed, error) {
+	written := new(extent.Sealed)
+	if epoch.layer != nil {
+		written = epoch.layer.sealed(info.Number)
+		if logged := epoch.layer.volume(info.Number); logged != nil {
+			volume.HostBytes = logged.hostBytes.Load()
+			volume.PayloadBytes = logged.payload.Load()
+		}
 	}
 
-	v.Old.(*view).prefetching(written, v.Extents)
-	v.New.(*view).prefetching(written, v.Extents)
-	return v, nil
+	overflowed := o.bases.get(info.Number) != nil && epoch.first <= ident.Seq(o.ledger.baseEnd.Load())
+	if !overflowed {
+		return written, nil
+	}
+
+	// The start of the epoch was destaged before its commit, so only the shadows know its writes.
+	destaged, lost, err := o.shadows.dirty(stored, target.Range{Len: info.Size}, info.Size, epoch.first-1, epoch.end)
+	if err != nil {
+		return nil, fmt.Errorf("volume %q: %w", info.Name, err)
+	}
+	if lost {
+		volume.Compare = true
+	} else {
+		volume.HostBytes += destaged.Bytes()
+	}
+	return extent.Merge(written, destaged), nil
 }
 
 func extentsOf(written *extent.Sealed) (list []Extent) {

@@ -75,6 +75,7 @@ func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
 		}
 	}
 
+	// Callers wait for the result to be committed, which the part of an open round cannot be.
 	if s.heldLocked() {
 		return max(s.stacks.roundEnds().newest, s.ledger.committedEnd()), nil
 	}
@@ -116,10 +117,12 @@ func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal: %w", deviceError(err))
 	}
+
 	s.ledger.noteSynced()
 	ended.finish()
 	s.end = ended.end
 	s.count.Add(1)
+
 	s.merger.compact()
 	s.stacks.notify()
 	return ended.end, nil
@@ -127,20 +130,22 @@ func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 
 // logSeal logs the end of the current epoch. On return every write of the interval is complete.
 func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
-	b := &s.batch
-	b.Control = true
-
-	b.Records = append(b.Records[:0], wal.Record{
+	batch := &s.batch
+	batch.Control = true
+	batch.Records = append(batch.Records[:0], wal.Record{
 		Kind:    wal.KindSeal,
 		Aux:     uint64(now.UnixNano()),
 		Payload: []byte(name),
 	})
 
+	// The layers change at the moment when the seal gets its sequence number. Every write therefore
+	// goes to the layer of the epoch that contains its own number.
 	var ended *layer
-	b.OnReserve = func(b *wal.Batch) any {
+	batch.OnReserve = func(b *wal.Batch) any {
 		next := newLayer(b.Last()+1, b.End, s.stacks.table.Load())
 		s.stacks.Lock()
 		defer s.stacks.Unlock()
+
 		ended = s.stacks.topLocked()
 		ended.began = cmp.Or(ended.began, onClock(b.Since.Began, now))
 		ended.seal(b.Last(), b.End, next.before, name, now)
@@ -148,7 +153,7 @@ func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 		return next
 	}
 
-	err := s.log.Append(b)
+	err := s.log.Append(batch)
 	return ended, err
 }
 
@@ -188,16 +193,20 @@ func (s *sealer) runTimers() {
 
 	s.sampleMeter(true)
 
-	epoch, sample := time.Tick(s.interval), time.Tick(meterEvery)
+	epoch := time.Tick(s.interval)
+	sample := time.Tick(meterEvery)
 	for idle := 0; idle < idleSamples || s.due(); {
 		select {
 		case <-s.done:
 			return
 		case <-sample:
 			s.sampleMeter(false)
-			if idle++; s.activity.used.Swap(false) {
+			idle++
+			if s.activity.used.Swap(false) {
 				idle = 0
 			} else if !s.due() {
+				// Nothing waits to be sealed, so the timers are not needed until the next use.
+				// Their ticks from the meantime are stale.
 				if !s.sampleWhileIdle() {
 					return
 				}
@@ -284,6 +293,7 @@ func (g *Group) BeginSpan() (Span, error) { return g.sealer.beginSpan() }
 func (s *sealer) beginSpan() (Span, error) {
 	s.Lock()
 	defer s.Unlock()
+
 	after, err := s.sealLocked("")
 	if err != nil {
 		return Span{}, err
@@ -291,6 +301,7 @@ func (s *sealer) beginSpan() (Span, error) {
 	if err := s.log.Sync(after); err != nil {
 		return Span{}, deviceError(err)
 	}
+
 	s.setSpan(Span{After: after})
 	return Span{After: after}, nil
 }
@@ -333,33 +344,44 @@ func (s *sealer) currentSpan() Span {
 // blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
 func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Duration, err error) {
 	ends = make([]ident.Seq, len(groups))
+
+	// The sealers are locked in a fixed order, so that concurrent calls cannot deadlock.
 	ordered := slices.Compact(slices.SortedFunc(slices.Values(groups), byID))
-	if name == "" || len(name) > checkpoint.NameBytesMax || len(groups) == 0 || len(ordered) < len(groups) {
-		return ends, 0, fmt.Errorf("point %q of %d groups, %d different ones: %w", name, len(groups), len(ordered), ErrArgument)
+	badName := name == "" || len(name) > checkpoint.NameBytesMax
+	badGroups := len(groups) == 0 || len(ordered) < len(groups)
+	if badName || badGroups {
+		return ends, 0, fmt.Errorf("point %q of %d groups, %d different ones: %w",
+			name, len(groups), len(ordered), ErrArgument)
 	}
 	if err := lockSealers(ordered, name); err != nil {
 		return ends, 0, err
 	}
 
-	now, began := groups[0].sealer.now(), time.Now()
-	for _, g := range groups {
-		g.log.Pause()
+	now := groups[0].sealer.now()
+	began := time.Now()
+	for _, group := range groups {
+		group.log.Pause()
 	}
 
 	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so
 	// that a group with a full log does not delay the others.
-	errs, waits := make([]error, len(groups)), make([]time.Duration, len(groups))
+	errs := make([]error, len(groups))
+	waits := make([]time.Duration, len(groups))
 	var sealing sync.WaitGroup
-	for i, g := range groups {
+	for i, group := range groups {
 		sealing.Go(func() {
-			ended, err := g.sealer.logSeal(name, now)
-			g.log.Resume()
+			ended, err := group.sealer.logSeal(name, now)
+			group.log.Resume()
 			waits[i] = time.Since(began)
-			ends[i], errs[i] = g.sealer.finishLocked(ended, err)
-			g.sealer.Unlock()
-			if errs[i] == nil {
-				errs[i] = g.log.Sync(ends[i])
+
+			ends[i], errs[i] = group.sealer.finishLocked(ended, err)
+			group.sealer.Unlock()
+			if errs[i] != nil {
+				return
 			}
+
+			// Hosts and later seals do not wait for the sync.
+			errs[i] = group.log.Sync(ends[i])
 		})
 	}
 

@@ -41,7 +41,9 @@ func (v *Volume) newWriter(p *turn) *writer {
 	if !ok {
 		w = new(writer)
 	}
-	if w.turn = p; p != nil {
+
+	w.turn = p
+	if p != nil {
 		w.batch.Turn = &p.queued
 	}
 	return w
@@ -50,43 +52,53 @@ func (v *Volume) newWriter(p *turn) *writer {
 func (w *writer) reset() {
 	clear(w.batch.Records)
 	clear(w.ops)
-	w.batch.Records, w.ops, w.tags, w.bytes = w.batch.Records[:0], w.ops[:0], w.tags[:0], 0
+	w.batch.Records = w.batch.Records[:0]
+	w.ops = w.ops[:0]
+	w.tags = w.tags[:0]
+	w.bytes = 0
 }
 
 // done clears w's references and returns it to the pool.
 func (w *writer) done(v *Volume) {
 	w.reset()
 	w.one[0] = target.WriteOp{}
-	w.batch.Context, w.batch.Turn, w.turn = nil, nil, nil
-	w.fua, w.last, w.logged = false, 0, 0
+	w.batch.Context = nil
+	w.batch.Turn = nil
+	w.turn = nil
+	w.fua = false
+	w.last = 0
+	w.logged = 0
 	v.writers.Put(w)
 }
 
-// write logs ops for v. See Volume.WriteBatch.
-func (w *writer) write(v *Volume, ops []target.WriteOp) {
+// write logs ops for volume. See Volume.WriteBatch.
+func (w *writer) write(volume *Volume, ops []target.WriteOp) {
 	began := clock()
 	for i := range ops {
 		op := &ops[i]
-		if op.Err = v.checkWrite(op.Off, int64(len(op.Data))); op.Err == nil {
-			w.add(v, op)
+		op.Err = volume.checkWrite(op.Off, int64(len(op.Data)))
+		if op.Err == nil {
+			w.add(volume, op)
 		}
 	}
 
-	w.submit(v, false)
-	err := w.await(v)
+	// All ops share one wait, so its failure is that of every op that was logged.
+	w.submit(volume, false)
+	err := w.await(volume)
 	for i := range ops {
 		if ops[i].Err == nil {
 			ops[i].Err = err
 		}
 	}
 
+	// With a turn, the writes are acknowledged later, so their latency is not known yet.
 	if w.turn != nil {
 		w.turn.stored(began, ops)
 		return
 	}
 
 	plain, fua := succeeded(ops)
-	v.latency.histograms[OpWrite].add(began, plain+fua)
+	volume.latency.histograms[OpWrite].add(began, plain+fua)
 }
 
 // succeeded counts the ops without an error.
@@ -103,52 +115,59 @@ func succeeded(ops []target.WriteOp) (plain, fua int) {
 	return plain, fua
 }
 
-// add puts the records of op into the batch, and submits the batch whenever it is full.
-func (w *writer) add(v *Volume, op *target.WriteOp) {
-	piece := v.group.recordMax
-	for at := int64(0); at < int64(len(op.Data)); {
-		n := min(int64(len(op.Data))-at, piece)
-		data := op.Data[at : at+n]
-		rec := wal.Record{Kind: wal.KindWrite, Volume: v.number, Off: op.Off + at, Len: n, Payload: data}
-		tag := v.tagger.Tag(data, rec.Off)
-		if tag.Class() == classify.ZeroBlock && n >= zeroRecordMin && leaf.IsZero(data) {
-			rec.Kind, rec.Payload = wal.KindZero, nil
+// add puts the records of request into the batch, and submits the batch whenever it is full.
+func (w *writer) add(volume *Volume, request *target.WriteOp) {
+	piece := volume.group.recordMax
+	for at := int64(0); at < int64(len(request.Data)); {
+		length := min(int64(len(request.Data))-at, piece)
+		data := request.Data[at : at+length]
+		rec := wal.Record{Kind: wal.KindWrite, Volume: volume.number, Off: request.Off + at, Len: length, Payload: data}
+
+		// The tag is only a prediction, so the content is checked before the payload is dropped.
+		tag := volume.tagger.Tag(data, rec.Off)
+		if tag.Class() == classify.ZeroBlock && length >= zeroRecordMin && leaf.IsZero(data) {
+			rec.Kind = wal.KindZero
+			rec.Payload = nil
 		}
-		v.stats.wrote(tag, n)
-		w.append(v, rec, tag, op, op.FUA)
-		at += n
+
+		volume.stats.wrote(tag, length)
+		w.append(volume, rec, tag, request, request.FUA)
+		at += length
 	}
 }
 
 // append puts rec, which belongs to op, into the batch.
 func (w *writer) append(v *Volume, rec wal.Record, tag classify.Tag, op *target.WriteOp, fua bool) {
-	room := wal.RecordBytes(int64(len(rec.Payload)))
-	if len(w.ops) >= batchRecords || w.bytes+room > v.group.batchMax {
+	size := wal.RecordBytes(int64(len(rec.Payload)))
+	if len(w.ops) >= batchRecords || w.bytes+size > v.group.batchMax {
 		w.submit(v, true)
 	}
+
 	rec.Tag = uint8(tag)
 	w.batch.Records = append(w.batch.Records, rec)
-	w.ops, w.tags = append(w.ops, op), append(w.tags, tag)
-	w.bytes += room
+	w.ops = append(w.ops, op)
+	w.tags = append(w.tags, tag)
+	w.bytes += size
 	w.fua = w.fua || fua
 }
 
 // submit logs the batch and, on failure, sets the error of its ops. If more is true, the call keeps
 // its turn in the log.
-func (w *writer) submit(v *Volume, more bool) {
+func (w *writer) submit(volume *Volume, more bool) {
 	if len(w.ops) == 0 {
 		return
 	}
 
 	w.batch.More = more || w.turn != nil
 
-	if err := w.log(v); err != nil {
+	if err := w.log(volume); err != nil {
 		err = deviceError(err)
 		for _, op := range w.ops {
 			op.Err = err
 		}
 	} else {
-		w.last, w.logged = w.batch.Last(), w.logged+w.bytes
+		w.last = w.batch.Last()
+		w.logged += w.bytes
 	}
 
 	w.reset()
@@ -156,26 +175,35 @@ func (w *writer) submit(v *Volume, more bool) {
 
 // log reserves the batch's place in the log, writes it, inserts it into the active layer, and marks
 // it complete.
-func (w *writer) log(v *Volume) error {
-	g, b := v.group, &w.batch
-	if err := g.log.Reserve(b); err != nil {
+func (w *writer) log(volume *Volume) error {
+	group := volume.group
+	batch := &w.batch
+	if err := group.log.Reserve(batch); err != nil {
 		return err
 	}
 
-	err := g.log.Write(b)
-	if err == nil {
-		insert(b.Context.(*layer), v.number, b.Records, w.tags)
-		v.noteSupplied(b.Records)
+	// Readers follow the layer's entries into the log, so the data must be there first.
+	writeErr := group.log.Write(batch)
+	if writeErr == nil {
+		insert(batch.Context.(*layer), volume.number, batch.Records, w.tags)
+		volume.noteSupplied(batch.Records)
 	}
 
-	g.activity.note()
-	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
-		g.sealer.requestSeal()
+	// Log space is freed by whole layers, so an epoch ends when it takes a quarter of the log.
+	group.activity.note()
+	quarter := group.log.Limit() / 4
+	manyBytes := batch.Since.Bytes >= min(group.opt.EpochBytes, quarter)
+	manyRecords := batch.Since.Records*group.opt.Pool.recordCost >= quarter
+	if manyBytes || manyRecords {
+		group.sealer.requestSeal()
 	}
-	if cerr := g.log.Complete(b); err == nil {
-		err = cerr
+
+	// Later batches wait for this one, so it is completed even after a failed write.
+	completeErr := group.log.Complete(batch)
+	if writeErr != nil {
+		return writeErr
 	}
-	return err
+	return completeErr
 }
 
 // await waits until the logged writes may be acknowledged. If the frontend has a turn, the wait is
@@ -185,7 +213,8 @@ func (w *writer) await(v *Volume) error {
 		return nil
 	}
 	if w.turn != nil {
-		w.turn.last, w.turn.unthrottled = w.last, w.turn.unthrottled+w.logged
+		w.turn.last = w.last
+		w.turn.unthrottled += w.logged
 		return nil
 	}
 	return v.awaitAck(w.last, w.logged, w.fua, nil)
@@ -193,19 +222,21 @@ func (w *writer) await(v *Volume) error {
 
 // insert adds the records of one volume to l, which makes them visible to readers.
 func insert(l *layer, number uint32, recs []wal.Record, tags []classify.Tag) {
-	v := l.writable(number)
-	m := v.active.Load()
+	volume := l.writable(number)
+	active := volume.active.Load()
+
 	var host, payload, expected int64
 	for i := range recs {
 		r := &recs[i]
-		m.Insert(extent.Entry{Pos: r.Pos, Payload: uint32(len(r.Payload)), Tag: uint32(tags[i])}, r.Off, r.Len)
-		host, expected = host+r.Len, expected+tags[i].Estimate(r.Len)
+		active.Insert(extent.Entry{Pos: r.Pos, Payload: uint32(len(r.Payload)), Tag: uint32(tags[i])}, r.Off, r.Len)
+		host += r.Len
+		expected += tags[i].Estimate(r.Len)
 		payload += int64(len(r.Payload))
 	}
 
-	v.hostBytes.Add(host)
-	v.payload.Add(payload)
-	v.expected.Add(expected)
+	volume.hostBytes.Add(host)
+	volume.payload.Add(payload)
+	volume.expected.Add(expected)
 }
 
 // zero logs that [off, off+n) reads as zeroes.
@@ -214,19 +245,20 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 		return err
 	}
 
-	w := v.newWriter(p)
-	defer w.done(v)
+	call := v.newWriter(p)
+	defer call.done(v)
 
 	tag := v.tagger.TagZero(off, n)
-	w.append(v, wal.Record{Kind: wal.KindZero, Flags: flags, Volume: v.number, Off: off, Len: n}, tag, &w.one[0], fua)
-	w.batch.Frees = true
-	w.submit(v, false)
-	w.batch.Frees = false
+	record := wal.Record{Kind: wal.KindZero, Flags: flags, Volume: v.number, Off: off, Len: n}
+	call.append(v, record, tag, &call.one[0], fua)
+	call.batch.Frees = true
+	call.submit(v, false)
+	call.batch.Frees = false
 
-	if err := w.one[0].Err; err != nil {
+	if err := call.one[0].Err; err != nil {
 		return err
 	}
-	return w.await(v)
+	return call.await(v)
 }
 
 // deviceError maps an error of the log to the errors that a target.Device returns.
@@ -267,41 +299,49 @@ func (v *Volume) SetCached(on bool) error {
 	return nil
 }
 
-// awaitAck blocks until n bytes of writes that end at seq may be acknowledged: they are as durable
-// as promised, and all throttling delays have passed. hungUp may be nil.
-func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
-	g, large := v.group, n >= largeWriteBytes
+// awaitAck blocks until the writes that end at seq, which have size bytes, may be acknowledged:
+// they are as durable as promised, and all throttling delays have passed. hungUp may be nil.
+func (v *Volume) awaitAck(seq ident.Seq, size int64, fua bool, hungUp func() bool) (err error) {
+	group := v.group
+	large := size >= largeWriteBytes
 	if large {
-		g.floodThrottle.wroteLarge(&v.flood)
+		group.floodThrottle.wroteLarge(&v.flood)
 	}
 
+	// A cached write needs no sync of its own. It helps to sync a backlog, and then counts as
+	// large.
 	switch {
 	case fua:
-		err = g.durable(&v.flood, seq, hungUp)
+		err = group.durable(&v.flood, seq, hungUp)
 	case !v.cached.Load():
-		if n < fair.LargeBytes {
-			g.noteFlush()
+		if size < fair.LargeBytes {
+			group.noteFlush()
 		}
-		err = g.floodThrottle.sync(&v.flood, seq)
-	case g.log.NeedsSync():
-		large, err = true, g.log.SyncOldest()
+		err = group.floodThrottle.sync(&v.flood, seq)
+	case group.log.NeedsSync():
+		large = true
+		err = group.log.SyncOldest()
 	}
 
 	if err != nil {
 		return deviceError(err)
 	}
 
+	// The pauses for the local disk overlap, so only the longest one is taken.
 	var wait time.Duration
 	if large {
-		wait = max(g.disk.Pause(), v.flood.pause())
+		wait = max(group.disk.Pause(), v.flood.pause())
 	}
-	if g.destageThrottle.on.Load() {
-		wait = max(wait, g.destageThrottle.wait(n, &v.throttleSchedule, len(g.stacks.table.Load().volumes), time.Now()))
+	if group.destageThrottle.on.Load() {
+		volumes := len(group.stacks.table.Load().volumes)
+		wait = max(wait, group.destageThrottle.wait(size, &v.throttleSchedule, volumes, time.Now()))
 	}
 
 	time.Sleep(wait)
-	g.replicationThrottle.delay(n)
-	return v.check(0, 0) // if the volume was deleted meanwhile, its image may have been released without these writes
+	group.replicationThrottle.delay(size)
+
+	// If the volume was deleted meanwhile, its image may have been released without these writes.
+	return v.check(0, 0)
 }
 
 // largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the

@@ -81,33 +81,41 @@ type effort struct {
 }
 
 // choose returns the effort for the next epoch.
-func (p *pacer) choose(d demand) effort {
-	if d.firstRound { // all of it is one burst, although the gateway sees no more backlog than it lets the machine write
-		return effort{p.burstEffort(max(d.backlog, firstRoundBacklog)), d.bytes}
+func (p *pacer) choose(next demand) effort {
+	// A machine's first copy is one burst, although the gateway sees no more backlog than it lets
+	// the machine write.
+	if next.firstRound {
+		return effort{p.burstEffort(max(next.backlog, firstRoundBacklog)), next.bytes}
 	}
 
-	large := d.bytes >= p.least && !d.scattered() && !d.accumulated
-	e := codec.Effort{Pressure: p.budget.pressure()}
-	continues := e.Pressure > steadyPressure && d.bytes < steadyMax
-	e.Steady = !large || continues
+	// An epoch is held to the processor budget unless it is large and begins or continues a burst.
+	large := next.bytes >= p.least && !next.scattered() && !next.accumulated
+	chosen := codec.Effort{Pressure: p.budget.pressure()}
+	continues := chosen.Pressure > steadyPressure && next.bytes < steadyMax
+	chosen.Steady = !large || continues
+	burst := p.inBurst(next) || chosen.Pressure >= codec.MaxPressure
 
+	// A slow link justifies more effort, except for a database that already strains the budget.
+	mayWorkHarder := chosen.Pressure == 0 || !next.scattered()
 	switch {
-	case large && (p.inBurst(d) || e.Pressure >= codec.MaxPressure):
-		e = p.burstEffort(max(p.burst+d.backlog, p.least))
-	case p.link.slow && (e.Pressure == 0 || !d.scattered()):
-		e.Pressure = codec.SlowLink
+	case large && burst:
+		chosen = p.burstEffort(max(p.burst+next.backlog, p.least))
+	case p.link.slow && mayWorkHarder:
+		chosen.Pressure = codec.SlowLink
 	}
 
-	p.burst += d.bytes
-	if d.backlog < p.least {
+	// The next epoch belongs to the same burst if a backlog remains, or if it follows bulk packs
+	// quickly; see inBurst.
+	p.burst += next.bytes
+	if next.backlog < p.least {
 		p.burst = 0
 	}
 
 	p.lastBulk = time.Time{}
-	if e.Bulk {
-		p.lastBulk = d.sealed
+	if chosen.Bulk {
+		p.lastBulk = next.sealed
 	}
-	return effort{e, d.bytes}
+	return effort{chosen, next.bytes}
 }
 
 // inBurst reports whether a large epoch is one of several. A burst with bulk packs continues
@@ -146,33 +154,35 @@ func (p *pacer) committed(e effort, measured stages.Epoch) {
 	}
 }
 
-// demandOf describes the last of epochs, which must list all epochs of g that are in flight.
-func (p *pacer) demandOf(g *intercept.Group, epochs ...*intercept.Epoch) demand {
-	e, pending := epochs[len(epochs)-1], g.Pending()
-	d := demand{
-		bytes:      dataBytes(e.Volumes()),
-		writes:     int64(e.End() - e.First()),
-		backlog:    backlog(g, epochs...),
-		sealed:     e.SealedAt(),
-		firstRound: e.InFirstRound(),
-		firstSync:  firstSyncLeft(g) > 0,
+// demandOf describes the last of epochs, which must list all epochs of group that are in flight.
+func (p *pacer) demandOf(group *intercept.Group, epochs ...*intercept.Epoch) demand {
+	last := epochs[len(epochs)-1]
+	pending := group.Pending()
+	next := demand{
+		bytes:      dataBytes(last.Volumes()),
+		writes:     int64(last.End() - last.First()),
+		backlog:    backlog(group, epochs...),
+		sealed:     last.SealedAt(),
+		firstRound: last.InFirstRound(),
+		firstSync:  firstSyncLeft(group) > 0,
 	}
 
-	for _, v := range e.Volumes() {
+	for _, v := range last.Volumes() {
 		for _, x := range v.Extents {
 			switch {
 			case x.Zero: // a sparse copy alternates between data and zeroes
-				d.writes--
+				next.writes--
 			case x.Tag.Bulk():
-				d.bulk += x.Len
-				d.bulkExpected += x.Tag.Estimate(x.Len)
+				next.bulk += x.Len
+				next.bulkExpected += x.Tag.Estimate(x.Len)
 			}
 		}
 	}
 
-	fromLog := !pending.Overflow && !d.firstSync && d.bytes <= pending.Bytes
-	d.accumulated = fromLog && pending.Bytes < int64(pending.Epochs)*p.least/4
-	return d
+	// Many small epochs that were merged during a delay are not a burst.
+	fromLog := !pending.Overflow && !next.firstSync && next.bytes <= pending.Bytes
+	next.accumulated = fromLog && pending.Bytes < int64(pending.Epochs)*p.least/4
+	return next
 }
 
 // dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero
@@ -200,9 +210,11 @@ func firstSyncLeft(g *intercept.Group) (left int64) {
 // backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and
 // unfinished first syncs.
 func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
-	sealed, left := g.Pending().Bytes, firstSyncLeft(g)
+	sealed := g.Pending().Bytes
+	left := firstSyncLeft(g)
 	for _, e := range epochs {
-		sealed, left = sealed-hostBytes(e), left-dataBytes(e.Volumes())
+		sealed -= hostBytes(e)
+		left -= dataBytes(e.Volumes())
 	}
 	return max(0, sealed) + max(0, left)
 }

@@ -29,24 +29,40 @@ type Options struct {
 	Provider    Provider
 	Gateway     ident.UUID // ID of the gateway's data directory
 	GatewayName string
-	Cluster     ident.ClusterID                   // known from an earlier session; zero: first contact
-	OnCluster   func(ident.ClusterID) error       // persists the cluster ID of the first session; may be nil
-	Term        uint64                            // last session term of an earlier process; 0: unknown
-	OnTerm      func(uint64) error                // persists a session's term; may be nil
-	OnWentBack  func(head, committed ident.Point) // called when the cluster was rolled back to an earlier state; may be nil
-	OnResync    func(Resync)                      // called when a resync commit is committed; may be nil
-	Act         Act                               // the operator's decision, applied to the next session
-	Holder      ident.UUID                        // the Act takes the group only from this gateway; zero: from any owner
-	OnAct       func() error                      // persists that the Act has been carried out; may be nil
-	Content     Content                           // reads the provider's points; needed for Overwrite and when the gateway's copy is damaged
-	CheckEvery  time.Duration                     // how often an idle session is checked; 0: every 5 s, up to 9 s where a Pool has many groups
-	SendAll     bool                              // disables deduplication against blocks that the provider stores
-	Carried     func() int64                      // returns the total bytes delivered to the provider; nil: unknown
-	Pool        *Pool                             // resources shared by the gateway's groups; nil: a private Pool
-	Weight      int                               // the group's weight in the Pool; 0: 100
-	Limited     func() bool                       // reports whether the group's own bandwidth limit, not the link, is the bottleneck; nil: never
 	Codec       codec.Options
 	Logger      *slog.Logger
+
+	Cluster   ident.ClusterID             // known from an earlier session; zero: first contact
+	OnCluster func(ident.ClusterID) error // persists the cluster ID of the first session; may be nil
+	Term      uint64                      // last session term of an earlier process; 0: unknown
+	OnTerm    func(uint64) error          // persists a session's term; may be nil
+
+	Act    Act          // the operator's decision, applied to the next session
+	Holder ident.UUID   // the Act takes the group only from this gateway; zero: from any owner
+	OnAct  func() error // persists that the Act has been carried out; may be nil
+
+	Pool    *Pool        // resources shared by the gateway's groups; nil: a private Pool
+	Weight  int          // the group's weight in the Pool; 0: 100
+	SendAll bool         // disables deduplication against blocks that the provider stores
+	Carried func() int64 // returns the total bytes delivered to the provider; nil: unknown
+
+	// Limited reports whether the group's own bandwidth limit, not the link, is the bottleneck. If
+	// it is nil, the limit never is.
+	Limited func() bool
+
+	// Content reads the provider's points. It is needed for Overwrite, and when the gateway's copy
+	// is damaged.
+	Content Content
+
+	// CheckEvery is how often an idle session is checked. 0 means every 5 s, or up to 9 s where a
+	// Pool has many groups.
+	CheckEvery time.Duration
+
+	// OnWentBack is called when the cluster was rolled back to an earlier state. It may be nil.
+	OnWentBack func(head, committed ident.Point)
+
+	// OnResync is called when a resync commit is committed. It may be nil.
+	OnResync func(Resync)
 
 	// ConfirmFence may replace the error that has ended a session, before the error fences the
 	// group. It may be nil.
@@ -101,7 +117,10 @@ type Shipper struct {
 	mu struct {
 		sync.Mutex
 		status Status
-		shown  *Status // copies of the maps in status, shared by all readers until the next commit; nil: not made yet
+
+		// shown has copies of the maps in status, which all readers share until the next commit. It
+		// is nil until a reader needs it.
+		shown *Status
 	}
 }
 
@@ -119,10 +138,11 @@ func NewShipper(opt Options) *Shipper {
 		opt.Pool = NewPool(PoolOptions{})
 	}
 	if opt.Codec.WarmBytes == 0 {
-		opt.Codec.WarmBytes = -1 // the indexer fills the index in the background, so packaging never waits for that
+		// The indexer fills the index in the background, so packaging never waits for that.
+		opt.Codec.WarmBytes = -1
 	}
 
-	s := &Shipper{
+	shipper := &Shipper{
 		opt:       opt,
 		pacer:     newPacer(time.Now, Workers(), &opt.Pool.load),
 		important: important,
@@ -135,29 +155,31 @@ func NewShipper(opt Options) *Shipper {
 		resuming:  true,
 	}
 
-	s.share = newShare(opt, s.stages)
+	// The encoder copies its options, so they must have the share before it is created.
+	shipper.share = newShare(opt, shipper.stages)
+	shipper.opt.Codec.Crew = shipper.share
+
+	// Deduplication and resync commits stay off if the provider does not offer them.
 	if !opt.SendAll {
-		s.dedup.lender, _ = opt.Provider.(Deduplicator)
+		shipper.dedup.lender, _ = opt.Provider.(Deduplicator)
 	}
+	shipper.resync.group = opt.Group.ID()
+	shipper.resync.provider, _ = opt.Provider.(Resyncer)
 
-	s.resync.group = opt.Group.ID()
-	s.resync.provider, _ = opt.Provider.(Resyncer)
-	s.opt.Codec.Crew = s.share
-
-	s.packager = &packager{
-		encoder:   codec.NewEncoder(s.opt.Codec),
+	shipper.packager = &packager{
+		encoder:   codec.NewEncoder(shipper.opt.Codec),
 		maps:      make(map[ident.VolumeID]*classify.Map),
 		ages:      make(map[ident.VolumeID]int),
-		calibrate: s.calibrate,
-		learn:     s.publishMap,
-		settings:  s.settings,
-		tracer:    tracer{options: s.opt.Codec, interval: opt.Group.EpochInterval()},
+		calibrate: shipper.calibrate,
+		learn:     shipper.publishMap,
+		settings:  shipper.settings,
+		tracer:    tracer{options: shipper.opt.Codec, interval: opt.Group.EpochInterval()},
 	}
 
-	s.indexer = newIndexer(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
-	s.SetWeight(opt.Weight)
+	shipper.indexer = newIndexer(opt.Group, shipper.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
+	shipper.SetWeight(opt.Weight)
 
-	s.mu.status = Status{
+	shipper.mu.status = Status{
 		State:     Connecting,
 		Cluster:   opt.Cluster,
 		Head:      opt.Group.Ledger().Committed,
@@ -166,7 +188,7 @@ func NewShipper(opt Options) *Shipper {
 		Scrambled: make(map[ident.VolumeID]uint64),
 	}
 
-	return s
+	return shipper
 }
 
 // publishMap passes a volume's file-system map to the write path's tagger.
@@ -183,15 +205,21 @@ func (s *Shipper) publishMap(id ident.VolumeID, m *classify.Map) {
 func (s *Shipper) calibrate(encoder *codec.Encoder, changes []codec.VolumeChange) {
 	volumes := s.opt.Group.Volumes()
 	for i := range changes {
-		c := &changes[i]
-		if len(c.Extents) == 0 || c.Whole {
+		change := &changes[i]
+		if len(change.Extents) == 0 || change.Whole {
 			continue
 		}
-		if k := slices.IndexFunc(volumes, func(v *intercept.Volume) bool { return v.ID() == c.Volume }); k >= 0 {
-			tagger := volumes[k].Tagger()
-			tagger.SetModel(cmp.Or(s.opt.Codec.Model, engine.Shipped()), *cmp.Or(c.Sensitivity, &s.opt.Codec.Sensitivity))
-			tagger.Learn(encoder.Outcomes(c))
+
+		k := slices.IndexFunc(volumes, func(v *intercept.Volume) bool { return v.ID() == change.Volume })
+		if k < 0 { // the volume was deleted meanwhile
+			continue
 		}
+
+		model := cmp.Or(s.opt.Codec.Model, engine.Shipped())
+		sensitivity := cmp.Or(change.Sensitivity, &s.opt.Codec.Sensitivity)
+		tagger := volumes[k].Tagger()
+		tagger.SetModel(model, *sensitivity)
+		tagger.Learn(encoder.Outcomes(change))
 	}
 }
 
@@ -201,17 +229,19 @@ func (s *Shipper) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	st := s.mu.status
+	status := s.mu.status
 	if s.mu.shown == nil {
 		s.mu.shown = &Status{
-			Volumes:   maps.Clone(st.Volumes),
-			Encodings: maps.Clone(st.Encodings),
-			Scrambled: maps.Clone(st.Scrambled),
+			Volumes:   maps.Clone(status.Volumes),
+			Encodings: maps.Clone(status.Encodings),
+			Scrambled: maps.Clone(status.Scrambled),
 		}
 	}
 
-	st.Volumes, st.Encodings, st.Scrambled = s.mu.shown.Volumes, s.mu.shown.Encodings, s.mu.shown.Scrambled
-	return st
+	status.Volumes = s.mu.shown.Volumes
+	status.Encodings = s.mu.shown.Encodings
+	status.Scrambled = s.mu.shown.Scrambled
+	return status
 }
 
 // Stages returns the time spent in each stage of replication. It is safe for concurrent use.
@@ -228,7 +258,8 @@ func (s *Shipper) Retry() {
 func (s *Shipper) setState(state State, reason error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.status.State, s.mu.status.Reason = state, ""
+	s.mu.status.State = state
+	s.mu.status.Reason = ""
 	if reason != nil {
 		s.mu.status.Reason = reason.Error()
 	}
@@ -256,6 +287,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 
 		s.stages.Apportion(stages.Connecting)
 
+		// An immediate retry cannot help in these cases.
 		switch {
 		case ctx.Err() != nil:
 			s.setState(Stopped, nil)
@@ -280,22 +312,9 @@ func (s *Shipper) Run(ctx context.Context) error {
 			continue
 		}
 
-		s.resuming = true
-		if errors.Is(err, intercept.ErrGivenUp) && s.current != nil {
-			s.abandon()
-		}
+		s.prepareRetry(err)
 
-		tooLarge := errors.Is(err, rpc.ErrFull) && s.overwriting == nil
-		if (tooLarge || damaged(err)) && s.current != nil && !s.current.sent {
-			s.returned = true
-			s.drop() // hosts may discard or overwrite data, so merged with later writes the epoch may fit or avoid the damage
-		}
-
-		s.refused(err)
-		s.noteDamage(err)
-		s.setState(Connecting, err)
-		s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "err", err)
-
+		// A session that has lasted shows that the provider works, so the delays start again.
 		if time.Since(began) > reconnectDelayMax {
 			delay = reconnectDelayMin
 		}
@@ -303,6 +322,29 @@ func (s *Shipper) Run(ctx context.Context) error {
 		_ = backoff.Sleep(ctx, delay) // the loop checks ctx
 		delay = backoff.Policy{First: reconnectDelayMin, Max: reconnectDelayMax}.Next(delay)
 	}
+}
+
+// prepareRetry decides what the next session does with the current epoch, and reports err, which
+// has ended the last session.
+func (s *Shipper) prepareRetry(err error) {
+	s.resuming = true
+	if errors.Is(err, intercept.ErrGivenUp) && s.current != nil {
+		s.abandon()
+	}
+
+	// Hosts may discard or overwrite data, so the epoch may fit, or avoid the damage, once it is
+	// merged with later writes. An epoch whose commit may have been sent must stay as it is.
+	tooLarge := errors.Is(err, rpc.ErrFull) && s.overwriting == nil
+	mergingMayHelp := tooLarge || damaged(err)
+	if mergingMayHelp && s.current != nil && !s.current.sent {
+		s.returned = true
+		s.drop()
+	}
+
+	s.refused(err)
+	s.noteDamage(err)
+	s.setState(Connecting, err)
+	s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "err", err)
 }
 
 // refused records err in the status if it means that the provider accepts no points: rpc.ErrFull,
@@ -359,6 +401,7 @@ func (s *Shipper) awaitOperator(ctx context.Context) {
 			return
 		case <-time.After(cmp.Or(s.opt.CheckEvery, checkEveryDefault)):
 		}
+
 		if errors.Is(s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), s.term, ident.Point{}), rpc.ErrStaleTerm) {
 			return
 		}
@@ -373,7 +416,11 @@ func (s *Shipper) startIndexer(ctx context.Context) (end func()) {
 		defer close(ended)
 		s.indexer.run(ctx)
 	}()
-	return func() { cancel(); <-ended }
+
+	return func() {
+		cancel()
+		<-ended
+	}
 }
 
 // session opens one session under the context opening, and ships epochs under ctx until an error
@@ -394,6 +441,7 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 	}
 
 	for {
+		// An epoch that an earlier session has left unfinished comes first.
 		if s.current == nil {
 			s.stages.Enter(stages.Idle)
 			e, err := s.next(ctx, term)
@@ -403,13 +451,9 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 			s.begin(e)
 		}
 
-		if s.current.commit == nil {
-			err = s.prepare(ctx, term)
-		}
-		if err == nil {
-			err = s.commit(ctx, term)
-		}
-		if errors.Is(err, errNeedsRound) && (s.overwriting == nil || !s.mustRebase()) { // otherwise the next session rebases the group
+		// If the next session is going to rebase the group, there is no need to wait for a round.
+		err := s.shipCurrent(ctx, term)
+		if errors.Is(err, errNeedsRound) && !s.rebasesNext() {
 			err = s.awaitRound(ctx, term, err)
 		}
 		if err != nil {
@@ -418,12 +462,26 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 	}
 }
 
+// shipCurrent commits the current epoch. It reuses a commit that an earlier attempt has prepared.
+func (s *Shipper) shipCurrent(ctx context.Context, term uint64) error {
+	if s.current.commit == nil {
+		if err := s.prepare(ctx, term); err != nil {
+			return err
+		}
+	}
+	return s.commit(ctx, term)
+}
+
+// rebasesNext reports whether the next session replaces the pending overwrite with a rebase.
+func (s *Shipper) rebasesNext() bool { return s.overwriting != nil && s.mustRebase() }
+
 // next waits for the next epoch. Meanwhile it checks the session periodically, so that an idle
 // gateway notices a takeover before hosts write, and sends data again after a rollback of the
 // cluster or when the nodes are stuck.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
-		if s.overwriting == nil && s.resync.due() != nil { // a resync commit needs an epoch, even if no host writes
+		// A resync commit needs an epoch, even if no host writes.
+		if s.overwriting == nil && s.resync.due() != nil {
 			if err := s.opt.Group.SealEmpty(ctx); err != nil {
 				return nil, fmt.Errorf("sealing an epoch for a resync: %w", err)
 			}
@@ -440,8 +498,10 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
 
+		// No epoch has come in time. The check includes the head, except during an overwrite, when
+		// the cluster is known to have a different one.
 		var head ident.Point
-		if s.overwriting == nil { // during an overwrite the cluster is known to have a different head
+		if s.overwriting == nil {
 			head = s.opt.Group.Ledger().Committed
 		}
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, head); err != nil {

@@ -11,25 +11,30 @@ import (
 // Check validates a commit as Apply would now, except for its acknowledgements, so that the leader
 // can answer before it transfers any data. If the point already exists, Check returns its Entry and
 // true.
-func (s *State) Check(term uint64, c *chain.Commit) (Entry, bool, error) {
-	if err := s.CheckTerm(c.Group, term); err != nil {
+func (s *State) Check(term uint64, commit *chain.Commit) (Entry, bool, error) {
+	if err := s.CheckTerm(commit.Group, term); err != nil {
 		return Entry{}, false, err
 	}
 
-	g := s.groups[c.Group]
-	if found, ok := g.find(ident.Point{Timeline: c.Timeline, End: c.End}); ok {
-		e := g.entry(found)
-		if p := c.Point(); e.Point != p {
+	group := s.groups[commit.Group]
+
+	// A point with the same position is a repetition of this commit, or else the history has
+	// forked.
+	if found, ok := group.find(ident.Point{Timeline: commit.Timeline, End: commit.End}); ok {
+		e := group.entry(found)
+		if p := commit.Point(); e.Point != p {
 			return Entry{}, false, fmt.Errorf("%w: %s, committed is %s", rpc.ErrFork, p, e.Point)
 		}
 		return e, true, nil
 	}
 
-	if c.Previous != g.head {
-		return Entry{}, false, fmt.Errorf("%w: it builds on %s, head is %s", rpc.ErrNotHead, c.Previous, g.head)
+	// A new point must continue the head, and cannot return to an earlier timeline.
+	if commit.Previous != group.head {
+		return Entry{}, false, fmt.Errorf("%w: it builds on %s, head is %s",
+			rpc.ErrNotHead, commit.Previous, group.head)
 	}
-	if i := g.timeline(c.Timeline); i >= 0 && i != len(g.timelines)-1 {
-		return Entry{}, false, fmt.Errorf("%w: the group has left timeline %s", rpc.ErrFork, c.Timeline)
+	if i := group.timeline(commit.Timeline); i >= 0 && i != len(group.timelines)-1 {
+		return Entry{}, false, fmt.Errorf("%w: the group has left timeline %s", rpc.ErrFork, commit.Timeline)
 	}
 	return Entry{}, false, nil
 }
@@ -44,39 +49,44 @@ func (m *Commit) applyShifted(s *State, by int64) Result {
 	return m.makePoint(s, c, m.Data, by)
 }
 
-// makePoint validates c and, if it is acceptable, makes it the group's head. whole is the canonical
-// encoding of c.
-func (m *Commit) makePoint(s *State, c *chain.Commit, whole []byte, by int64) Result {
-	if c.Group != m.Group {
+// makePoint validates commit and, if it is acceptable, makes it the group's head. whole is the
+// canonical encoding of commit.
+func (m *Commit) makePoint(state *State, commit *chain.Commit, whole []byte, timeShift int64) Result {
+	if commit.Group != m.Group {
 		return refuse(rpc.ErrBadRequest, "commit of group %s: it is of another group", m.Group)
 	}
 
-	e, repeat, err := s.Check(m.Term, c)
+	// The State may have changed since the leader's check. Every refusal precedes the first change,
+	// so a refused commit leaves no trace.
+	entry, repeat, err := state.Check(m.Term, commit)
 	if err != nil || repeat {
-		return Result{Err: err, Point: e, Repeat: repeat}
+		return Result{Err: err, Point: entry, Repeat: repeat}
 	}
 
-	g := s.groups[m.Group]
-	if err := m.acknowledged(s, c.Packs); err != nil {
+	group := state.groups[m.Group]
+	if err := m.acknowledged(state, commit.Packs); err != nil {
 		return Result{Err: err}
 	}
 
-	s.Packs.reference(c.Packs)
-	if c.Name != "" {
-		s.metadataVersion++
+	state.Packs.reference(commit.Packs)
+	if commit.Name != "" {
+		state.metadataVersion++
 	}
 
-	if by != g.shiftOf(g.numbers) {
-		s.metadataVersion++
-		g.dropShifts()
-		g.shifts = append(g.shifts, shift{from: g.numbers + 1, by: by})
+	// A correction of the time applies to all later points, so only a change of it is stored.
+	if timeShift != group.shiftOf(group.numbers) {
+		state.metadataVersion++
+		group.dropShifts()
+		group.shifts = append(group.shifts, shift{from: group.numbers + 1, by: timeShift})
 	}
 
-	e = g.append(c, string(whole), s.nextTime(g, c.Time))
-	if s.minimum.days > 0 && len(g.lock.points) == 0 { // a new group is not exposed until the next Tick
-		s.advanceLock(g, 0)
+	entry = group.append(commit, string(whole), state.nextTime(group, commit.Time))
+
+	// The first point is locked at once, so that a new group is not exposed until the next Tick.
+	if state.minimum.days > 0 && len(group.lock.points) == 0 {
+		state.advanceLock(group, 0)
 	}
-	return Result{Point: e, Commit: c}
+	return Result{Point: entry, Commit: commit}
 }
 
 // Limits that keep a group's record in a snapshot below maxRecordBytes, beyond which no node could
@@ -93,7 +103,8 @@ func (ps *Points) CheckLimits(name string, timeline ident.Timeline) error {
 		return fmt.Errorf("%w: a group has at most %d snapshots; delete some", rpc.ErrFull, namesMax)
 	}
 	if len(ps.timelines) >= timelinesMax && ps.timeline(timeline) < 0 {
-		return fmt.Errorf("%w: a group has at most %d timelines; move its volumes to a new group", rpc.ErrFull, timelinesMax)
+		return fmt.Errorf("%w: a group has at most %d timelines; move its volumes to a new group",
+			rpc.ErrFull, timelinesMax)
 	}
 	return nil
 }

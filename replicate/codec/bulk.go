@@ -37,24 +37,31 @@ type bulkState struct {
 	repeats repeats         // the blocks of the piece that were chosen for bulk packs
 }
 
-// startBulk decides whether the stretch s may use bulk packs.
-func (j *job) startBulk(s stretch) {
-	c, e := &j.changes[s.change], j.enc
-	j.bulk.on = (e.effort.Bulk || e.opt.AlwaysBulk) && e.frameType >= bulkFrameType && s.pass == passData && j.piece.bulk() && !c.Whole &&
-		j.sensitivityOf(c) != Thorough && e.opt.Recorder == nil && !e.opt.TryAll
+// startBulk decides whether a stretch may use bulk packs.
+func (j *job) startBulk(part stretch) {
+	change := &j.changes[part.change]
+	options := &j.enc.opt
 
+	// Bulk packs save processor time but cost bytes on the link. They are not used where every
+	// search is wanted, or where the encoder's choices are examined.
+	wanted := j.enc.effort.Bulk || options.AlwaysBulk
+	possible := j.enc.frameType >= bulkFrameType && part.pass == passData
+	examined := options.Recorder != nil || options.TryAll
+	j.bulk.on = wanted && possible && j.piece.bulk() && !change.Whole &&
+		j.sensitivityOf(change) != Thorough && !examined
 	if !j.bulk.on {
 		return
 	}
 
 	var written int64
-	for _, x := range c.Within(s.off, s.end) {
+	for _, x := range change.Within(part.off, part.end) {
 		if !x.Zero {
-			written += min(x.Off+x.Len, s.end) - max(x.Off, s.off)
+			written += min(x.Off+x.Len, part.end) - max(x.Off, part.off)
 		}
 	}
 
-	j.bulk.on, j.bulk.volume = written >= bulkStretchMin, pack.BulkVolumeOf(c.target())
+	j.bulk.on = written >= bulkStretchMin
+	j.bulk.volume = pack.BulkVolumeOf(change.target())
 }
 
 // windowEnd moves the end of the window [at, end) back to a slot boundary if the slot would
@@ -66,55 +73,73 @@ func (b *bulkState) windowEnd(at, end int64, more bool) int64 {
 	return end
 }
 
-// markBulk marks the blocks of w that go into bulk packs.
-func (j *job) markBulk(i int, w *window) {
+// markBulk marks the blocks of win that go into bulk packs.
+func (j *job) markBulk(i int, win *window) {
 	if !j.bulk.on {
 		return
 	}
 
-	first := int(-w.off & (pack.SlotBytes - 1))
-	if j.frame.empty() && len(j.frame.fresh) > 0 { // a wire frame must list the epoch's volumes for the later pieces
+	// Only whole slots within the volume qualify. A wire frame must list the epoch's new volumes
+	// for the later pieces, so one slot is left for it if it would be empty.
+	first := int(-win.off & (pack.SlotBytes - 1))
+	if j.frame.empty() && len(j.frame.fresh) > 0 {
 		first += pack.SlotBytes
 	}
 
-	end := int(min(int64(len(w.new)), j.changes[i].Size-w.off))
-	end -= int((w.off + int64(end)) % pack.SlotBytes)
-	for a := first; a < end; {
-		b := min(end, a+bulkSampleStep*pack.SlotBytes)
-		if found := j.matcher.sampleCopy(w, a, end); found.n > 0 {
-			for at := a; at > max(first, found.at); at -= pack.SlotBytes { // the copy may begin in slots that are already marked
-				for k := range pack.SlotBlocks {
-					w.blocks[at/blockSize-1-k].bulk = false
-				}
-			}
-			a = max(b, a+(found.at+found.n-a+pack.SlotBytes-1)/pack.SlotBytes*pack.SlotBytes)
+	end := int(min(int64(len(win.new)), j.changes[i].Size-win.off))
+	end -= int((win.off + int64(end)) % pack.SlotBytes)
+
+	// One sample decides for several slots. Content that can be copied stays in wire packs.
+	for start := first; start < end; {
+		stepEnd := min(end, start+bulkSampleStep*pack.SlotBytes)
+		if found := j.matcher.sampleCopy(win, start, end); found.n > 0 {
+			// The copy may begin in slots that are already marked, and may reach past this step.
+			unmarkBulk(win, max(first, found.at), start)
+			copiedSlots := (found.at + found.n - start + pack.SlotBytes - 1) / pack.SlotBytes
+			start = max(stepEnd, start+copiedSlots*pack.SlotBytes)
 			continue
 		}
 
-		for ; a < b; a += pack.SlotBytes {
-			j.markSlot(i, w, a)
+		for ; start < stepEnd; start += pack.SlotBytes {
+			j.markSlot(i, win, start)
 		}
 	}
 }
 
-// markSlot marks the slot at a in w if all of its blocks are new large data.
-func (j *job) markSlot(i int, w *window, a int) {
-	blocks, repeated := w.blocks[a/blockSize:][:pack.SlotBlocks], 0
+// unmarkBulk takes the slots of w that overlap [from, to) out of bulk packs. to is the start of a
+// slot.
+func unmarkBulk(w *window, from, to int) {
+	for at := to; at > from; at -= pack.SlotBytes {
+		for k := range pack.SlotBlocks {
+			w.blocks[at/blockSize-1-k].bulk = false
+		}
+	}
+}
+
+// markSlot marks the slot at start in win if all of its blocks are new large data.
+func (j *job) markSlot(i int, win *window, start int) {
+	blocks := win.blocks[start/blockSize:][:pack.SlotBlocks]
+	repeated := 0
 	for k := range blocks {
 		b := &blocks[k]
 		if b.class != classify.LargeData || b.unchanged || b.deduplicated {
 			return
 		}
+
 		_, inBulk := j.bulk.repeats.find(b.after)
-		if _, inResults := j.matcher.repeats.find(b.after); inBulk || inResults {
+		_, inResults := j.matcher.repeats.find(b.after)
+		if inBulk || inResults {
 			repeated++
 		}
 	}
 
+	// A wire pack sends a repeated block as a short reference, which a bulk pack cannot do.
 	if repeated >= pack.SlotBlocks/2 {
 		return
 	}
-	if _, n := poison.Find(j.changes[i].Volume, w.new[a:][:pack.SlotBytes]); n > 0 { // a node finds poison only in wire packs
+
+	// A node finds poison only in wire packs.
+	if _, n := poison.Find(j.changes[i].Volume, win.new[start:][:pack.SlotBytes]); n > 0 {
 		return
 	}
 
@@ -124,23 +149,23 @@ func (j *job) markSlot(i int, w *window, a int) {
 	}
 }
 
-// sampleCopy looks up a sample of w that starts at a, and returns a match of at least bulkCopyMin
-// bytes that ends at or before end, or a zero match. The sample is long enough to contain an
-// indexed sub-block of any content, at any alignment.
-func (m *matcher) sampleCopy(w *window, a, end int) match {
+// sampleCopy looks up a sample of win that begins at start, and returns a match of at least
+// bulkCopyMin bytes that ends at or before end, or a zero match. The sample is long enough to
+// contain an indexed sub-block of any content, at any alignment.
+func (m *matcher) sampleCopy(win *window, start, end int) match {
 	if m.index == nil {
 		return match{}
 	}
 
 	sub := m.index.sub
-	stop := min(end, a+(rawLearned+1)*sub)
+	stop := min(end, start+(rawLearned+1)*sub)
 	m.reads = 0
 
-	for at := a; at+sub <= stop; at += anchorStep - sub {
-		m.anchors.search(w.new[at:min(stop, at+anchorStep)], at, sub)
+	for at := start; at+sub <= stop; at += anchorStep - sub {
+		m.anchors.search(win.new[at:min(stop, at+anchorStep)], at, sub)
 		m.anchors.sink = m.index.preload(m.anchors.list)
 		for _, x := range m.anchors.list {
-			if found := m.lookup(m.index, w, x, 0, end); found.n >= bulkCopyMin {
+			if found := m.lookup(m.index, win, x, 0, end); found.n >= bulkCopyMin {
 				return found
 			}
 			if m.reads >= bulkSampleRead {
@@ -152,64 +177,90 @@ func (m *matcher) sampleCopy(w *window, a, end int) match {
 	return match{}
 }
 
-// writeBulk adds the blocks [from, to) of w, which are whole slots, to bulk packs.
-func (j *job) writeBulk(i int, w *window, from, to int) {
-	c, s := &j.changes[i], &j.summary.Volumes[i]
-	a, b := from*blockSize, to*blockSize
-	wire, raw := 0, 0
-	for at := a; at < b; at += pack.SlotBytes {
-		n, compressed := j.writeSlot(w, at)
-		if wire += n; !compressed {
+// writeBulk adds the blocks [from, to) of win, which are whole slots, to bulk packs.
+func (j *job) writeBulk(i int, win *window, from, to int) {
+	change := &j.changes[i]
+	summary := &j.summary.Volumes[i]
+	start := from * blockSize
+	end := to * blockSize
+	wire := 0
+	raw := 0
+	for at := start; at < end; at += pack.SlotBytes {
+		n, compressed := j.writeSlot(win, at)
+		wire += n
+		if !compressed {
 			raw += pack.SlotBytes
 		}
 	}
 
-	encoding, every := EncodedLiteral, fastLearned
-	if raw > (b-a)/2 {
-		encoding, every = EncodedRaw, rawLearned
-		s.Scrambled += scrambledIn(c, w, a, b)
+	// The slots are accounted for as one chunk, with the encoding that most of them have.
+	encoding := EncodedLiteral
+	every := fastLearned
+	if raw > (end-start)/2 {
+		encoding = EncodedRaw
+		every = rawLearned
+		summary.Scrambled += scrambledIn(change, win, start, end)
 	}
 
-	off := w.off + int64(a)
-	j.learn(c.Volume, off, w.new[a:b], every)
-	s.Counts[classify.LargeData].Chunks++
-	n := &s.Encodings[classify.LargeData][encoding]
-	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
-	j.addCost(&j.summary, share{w.volume, classify.LargeData, encoding}, uint64(wire))
+	off := win.off + int64(start)
 
-	j.traits, j.answer = j.features(i, passData, w, from, to, a, b, true), engine.SearchPlain
-	j.decided(c.Volume, off, b-a, w.blocks[from:to], encoding, nil, [numColumns]int{})
-	d := j.decisions[len(j.decisions)-1] // its cost is known, unlike that of the open frame's chunks
-	d.out, j.decisions = int64(wire), j.decisions[:len(j.decisions)-1]
-	j.priced = append(j.priced, d)
-	j.update.spending = append(j.update.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
+	// The content is indexed like any other, so that later writes can be sent as copies of it.
+	j.learn(change.Volume, off, win.new[start:end], every)
+
+	summary.Counts[classify.LargeData].Chunks++
+	counts := &summary.Encodings[classify.LargeData][encoding]
+	counts.Chunks++
+	counts.Bytes += uint64(end - start)
+	j.addCost(&j.summary, share{win.volume, classify.LargeData, encoding}, uint64(wire))
+
+	j.traits = j.features(i, passData, win, from, to, start, end, true)
+	j.answer = engine.SearchPlain
+	j.decided(change.Volume, off, end-start, win.blocks[from:to], encoding, nil, [numColumns]int{})
+
+	// The cost of this decision is known, unlike that of the open frame's chunks.
+	j.priceLastDecision(int64(wire))
 }
 
-// writeSlot appends the frame for the slot at a in w to the open bulk pack or a new one, and
+// priceLastDecision moves the newest decision to those whose cost on the link is known.
+func (j *job) priceLastDecision(wire int64) {
+	last := j.decisions[len(j.decisions)-1]
+	last.out = wire
+	j.decisions = j.decisions[:len(j.decisions)-1]
+	j.priced = append(j.priced, last)
+
+	key := spentKey{last.volume, last.off, int64(last.n), last.class}
+	j.update.spending = append(j.update.spending, spending{key, spentSum{last.changed, last.out}})
+}
+
+// writeSlot appends the frame for the slot at start in win to the open bulk pack or a new one, and
 // returns the bytes that it has added.
-func (j *job) writeSlot(w *window, a int) (n int, compressed bool) {
-	k, content := &j.bulk, w.new[a:][:pack.SlotBytes]
-	if k.frames == pack.BulkFramesMax || len(k.open)+pack.BulkHeadBytesMax+s2.MaxEncodedLen(pack.SlotBytes) > pack.MaxBytes {
+func (j *job) writeSlot(win *window, start int) (n int, compressed bool) {
+	bulk := &j.bulk
+	content := win.new[start:][:pack.SlotBytes]
+
+	// The size of the frame is not known yet, so the pack must have space for the worst case.
+	worstCase := pack.BulkHeadBytesMax + s2.MaxEncodedLen(pack.SlotBytes)
+	if bulk.frames == pack.BulkFramesMax || len(bulk.open)+worstCase > pack.MaxBytes {
 		j.closeBulk()
 	}
 
-	before := len(k.open)
+	before := len(bulk.open)
 	if before == 0 {
-		k.open = pack.AppendHeader(*pack.Buffers.Get(0), pack.Bulk)
+		bulk.open = pack.AppendHeader(*pack.Buffers.Get(0), pack.Bulk)
 	}
 
 	var leaves [pack.SlotBlocks]leaf.Leaf
 	for i := range leaves {
-		leaves[i] = w.blocks[a/blockSize+i].after
+		leaves[i] = win.blocks[start/blockSize+i].after
 	}
 
-	at := len(k.open)
-	head := pack.BeginBulkFrame(k.open, k.volume, uint64(w.off+int64(a))/pack.SlotBytes, &leaves)
+	at := len(bulk.open)
+	head := pack.BeginBulkFrame(bulk.open, bulk.volume, uint64(win.off+int64(start))/pack.SlotBytes, &leaves)
 	var typ uint8
-	k.open, typ = appendSlot(head, content, j.enc.effort.linkBound())
-	pack.EndFrame(k.open, at, typ)
-	k.frames++
-	return len(k.open) - before, typ != pack.BulkRaw
+	bulk.open, typ = appendSlot(head, content, j.enc.effort.linkBound())
+	pack.EndFrame(bulk.open, at, typ)
+	bulk.frames++
+	return len(bulk.open) - before, typ != pack.BulkRaw
 }
 
 // appendSlot appends the content of a slot to b, compressed if that saves an eighth, and returns
@@ -228,16 +279,21 @@ func appendSlot(b, content []byte, zstd bool) ([]byte, uint8) {
 
 // closeBulk adds the open bulk pack, if there is one, to the packs of the piece.
 func (j *job) closeBulk() {
-	k := &j.bulk
-	if len(k.open) == 0 {
+	bulk := &j.bulk
+	if len(bulk.open) == 0 {
 		return
 	}
-	p := pack.Pack{Ref: refOf(k.open), Bytes: k.open, Pooled: len(k.open) >= pack.PooledMin}
+
+	// A small pack is copied, so that it does not hold a large buffer while it waits to be sent.
+	p := pack.Pack{Ref: refOf(bulk.open), Bytes: bulk.open, Pooled: len(bulk.open) >= pack.PooledMin}
 	if !p.Pooled {
-		p.Bytes = bytes.Clone(k.open)
-		pack.Buffers.Put(&k.open)
+		p.Bytes = bytes.Clone(bulk.open)
+		pack.Buffers.Put(&bulk.open)
 	}
-	j.packs, k.open, k.frames = append(j.packs, p), nil, 0
+
+	j.packs = append(j.packs, p)
+	bulk.open = nil
+	bulk.frames = 0
 }
 
 // copyEpochMin is the size of an epoch from which new programs are taken for part of a large copy.
@@ -248,6 +304,6 @@ const copyEpochMin = 48 << 20
 // first sync. Approximate copies of the old zeroes would triple its processor time, and save only a
 // few percent.
 func (j *job) copiedIn(matches []match) bool {
-	return j.written >= copyEpochMin && j.sensitivity == Balanced && !j.effort().linkBound() && j.traits[engine.RunFresh] == 1 &&
-		!slices.ContainsFunc(matches, fromOld)
+	largeCopy := j.written >= copyEpochMin && j.traits[engine.RunFresh] == 1
+	return largeCopy && j.sensitivity == Balanced && !j.effort().linkBound() && !slices.ContainsFunc(matches, fromOld)
 }

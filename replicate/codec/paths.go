@@ -16,20 +16,20 @@ type run struct {
 	cut      bool // the run ends before a deflate stream that needs a whole window
 }
 
-// encodeRun encodes r on the path of its class. A path may move r.to to the start or the end of a
-// deflate stream.
-func (j *job) encodeRun(r *run) error {
-	switch j.pathOf(r) {
+// encodeRun encodes a run on the path of its class. A path may move run.to to the start or
+// the end of a deflate stream.
+func (j *job) encodeRun(run *run) error {
+	switch j.pathOf(run) {
 	case classify.ZeroBlock:
-		return j.sendNotice(r)
+		return j.sendNotice(run)
 	case classify.MetadataOnly:
-		return j.sendMetadata(r)
+		return j.sendMetadata(run)
 	case classify.SmallData:
-		return j.sendDelta(r)
+		return j.sendDelta(run)
 	case classify.MediumData:
-		return j.sendChangedRun(r)
+		return j.sendChangedRun(run)
 	default:
-		return j.sendBlocks(r)
+		return j.sendBlocks(run)
 	}
 }
 
@@ -74,16 +74,18 @@ const deltaEdit = 32
 
 // sendDelta sends the difference from the old content at the same address. Only longer edits are
 // looked up in the index.
-func (j *job) sendDelta(r *run) error {
-	j.selectChangedBytes(r)
+func (j *job) sendDelta(run *run) error {
+	j.selectChangedBytes(run)
+
 	deepest := engine.SearchNear
-	for _, b := range j.blocks[r.from:r.to] {
+	for _, b := range j.blocks[run.from:run.to] {
 		if b.changed > deltaEdit {
 			deepest = engine.SearchInner
 		}
 	}
-	matches := j.transformInodes(r, j.findCopies(r, deepest))
-	return j.writeRun(r, j.approximate(r, matches))
+
+	matches := j.transformInodes(run, j.findCopies(run, deepest))
+	return j.writeRun(run, j.approximate(run, matches))
 }
 
 // sendChangedRun sends the bytes from the first change to the last as new content.
@@ -94,57 +96,59 @@ func (j *job) sendChangedRun(r *run) error {
 
 // sendBlocks sends whole blocks: in a bulk pack, as references to blocks that the provider stores,
 // or as new content.
-func (j *job) sendBlocks(r *run) error {
-	switch first := &j.blocks[r.from]; {
+func (j *job) sendBlocks(run *run) error {
+	switch first := &j.blocks[run.from]; {
 	case first.bulk:
-		j.writeBulk(r.change, r.w, r.from, r.to)
+		j.writeBulk(run.change, run.w, run.from, run.to)
 		return nil
 	case first.deduplicated:
-		j.deduplicate(r.change, r.pass, r.w, r.from, r.to)
-		return j.grown(int64((r.to - r.from) * blockSize))
+		j.deduplicate(run.change, run.pass, run.w, run.from, run.to)
+		return j.grown(int64((run.to - run.from) * blockSize))
 	}
-	r.a, r.b = r.from*blockSize, j.endOf(r)
-	return j.sendContent(r)
+
+	run.a = run.from * blockSize
+	run.b = j.endOf(run)
+	return j.sendContent(run)
 }
 
 // sendContent sends new content, with every search for copies that the effort allows.
 //
 // A deflate stream can be sent as its uncompressed content only if the whole stream lies in one
-// chunk. If a stream reaches past the end of r, sendContent therefore moves that end.
-func (j *job) sendContent(r *run) error {
-	matches := j.findCopies(r, engine.SearchInner)
+// chunk. If a stream reaches past the end of the run, sendContent therefore moves that end.
+func (j *job) sendContent(run *run) error {
+	matches := j.findCopies(run, engine.SearchInner)
 	if j.answer != engine.SearchInner { // the effort allows no search for streams
-		return j.refineAndWrite(r, matches)
+		return j.refineAndWrite(run, matches)
 	}
 
-	u := j.unpacker
-	dataEnd := j.dataUpTo(r.to)
-	matches = u.unpack(r.w, r.a, r.b, dataEnd*blockSize, matches, j.matcher.stream)
+	streams := j.unpacker
+	dataEnd := j.dataUpTo(run.to)
+	matches = streams.unpack(run.w, run.a, run.b, dataEnd*blockSize, matches, j.matcher.stream)
 
-	endsInLaterRun := u.beyond > r.b
-	endsInNextWindow := u.cut >= r.a && r.more && dataEnd >= len(j.blocks)
-	nextWindowHoldsMore := r.from > 0 || j.reach < windowBytes
+	endsInLaterRun := streams.beyond > run.b
+	endsInNextWindow := streams.cut >= run.a && run.more && dataEnd >= len(j.blocks)
+	nextWindowHoldsMore := run.from > 0 || j.reach < windowBytes
 	switch {
 	case endsInLaterRun:
 		// The last blocks of a stream often have another class. The run grows to include them.
-		return j.sendBlocksUpTo(r, u.beyond)
-	case endsInNextWindow && u.cut > r.a:
+		return j.sendBlocksUpTo(run, streams.beyond)
+	case endsInNextWindow && streams.cut > run.a:
 		// The run ends where the stream starts, so that the next window starts with the stream.
-		matches = u.before(matches)
-		r.b = u.cut
-		r.to = u.cut / blockSize
-		r.cut = true
+		matches = streams.before(matches)
+		run.b = streams.cut
+		run.to = streams.cut / blockSize
+		run.cut = true
 	case endsInNextWindow && nextWindowHoldsMore:
 		// The run starts with the stream. Nothing is sent now, and a window of the full size starts
 		// at the run.
 		j.reach = windowBytes
-		r.to = r.from
+		run.to = run.from
 		return nil
 	default:
 		// Every stream ends in the run, or is longer than a window and is sent as it is.
 	}
 
-	return j.refineAndWrite(r, matches)
+	return j.refineAndWrite(run, matches)
 }
 
 // refineAndWrite adds to matches the results of the searches for particular content, and writes r.

@@ -2,29 +2,31 @@ package nbd
 
 import "github.com/weirstor/weir/target"
 
-// execute serves the requests that parse has collected in l: first the writes, batched, and then
-// the other commands. Requests that are in flight together may be served in any order; proto.md,
-// "Ordering of messages and writes". It returns false if another goroutine became the leader
-// meanwhile. The requests that remained in l are then answered, and the caller must stop using l.
-func (c *conn) execute(l *lane) bool {
-	l.next.Store(0)
-	c.count(&l.tally)
-	if l.turn != nil {
-		c.store(l)
+// execute serves the requests that parse has collected in a lane: first the writes, batched, and
+// then the other commands. Requests that are in flight together may be served in any order;
+// proto.md, "Ordering of messages and writes". It returns false if another goroutine became the
+// leader meanwhile. The requests that remained in the lane are then answered, and the caller must
+// stop using it.
+func (c *conn) execute(lane *lane) bool {
+	lane.next.Store(0)
+	c.count(&lane.tally)
+	if lane.turn != nil {
+		c.store(lane)
 	}
-	if len(l.plain.ops) > 0 {
-		c.batch(l, &l.plain)
-	}
-
-	if len(l.sync.ops) > 0 {
-		c.sendLane(l) // do not hold earlier replies back during the sync
-		c.batch(l, &l.sync)
+	if len(lane.plain.ops) > 0 {
+		c.batch(lane, &lane.plain)
 	}
 
-	c.serveRest(l)
-	c.sendLane(l)
-	l.rest = l.rest[:0]
-	return !l.lost
+	// The replies that are ready must not wait for the sync.
+	if len(lane.sync.ops) > 0 {
+		c.sendLane(lane)
+		c.batch(lane, &lane.sync)
+	}
+
+	c.serveRest(lane)
+	c.sendLane(lane)
+	lane.rest = lane.rest[:0]
+	return !lane.lost
 }
 
 // enter marks the start of a device call by the leader, and leave marks its end. If the call takes
@@ -33,21 +35,26 @@ func (c *conn) enter(l *lane) {
 	if l.lost {
 		return
 	}
-	l.entered, l.done = now(), l.out
+	l.entered = now()
+	l.done = l.out
 	c.busy.Store(l.entered)
 	c.monitor.watch()
 }
 
-// leave marks the end of a device call. If a new leader has taken over, it sets l.lost and drops
-// the replies that the new leader sends.
-func (c *conn) leave(l *lane) {
-	if l.lost || c.busy.CompareAndSwap(l.entered, 0) {
+// leave marks the end of a device call. If a new leader has taken over, it sets lane.lost and
+// drops the replies that the new leader sends.
+func (c *conn) leave(lane *lane) {
+	if lane.lost || c.busy.CompareAndSwap(lane.entered, 0) {
 		return
 	}
-	c.role.Lock() // wait until replaceLeader has finished copying from this lane
-	l.lost = true
+
+	// replaceLeader copies from this lane while it holds the lock, so the lane must not change
+	// before the lock is free.
+	c.role.Lock()
+	lane.lost = true
 	c.role.Unlock()
-	l.out = l.out[:copy(l.out, l.out[len(l.done):])]
+
+	lane.out = lane.out[:copy(lane.out, lane.out[len(lane.done):])]
 }
 
 // batch stores the writes in w and appends their replies to l.out.
@@ -55,75 +62,80 @@ func (c *conn) batch(l *lane, w *writes) {
 	c.enter(l)
 	target.WriteBatch(c.dev, w.ops)
 	c.leave(l)
+
 	for i := range w.ops {
 		l.out = c.finish(l.out, &w.reqs[i], w.ops[i].Err)
 	}
 	w.reset()
 }
 
-// serveRest serves l.rest in order, each request inline or through a worker. It skips requests that
-// the monitor has moved to a new leader.
-func (c *conn) serveRest(l *lane) {
+// serveRest serves lane.rest in order, each request inline or through a worker. It skips
+// requests that the monitor has moved to a new leader.
+func (c *conn) serveRest(lane *lane) {
 	for {
-		i := l.next.Add(1) - 1
-		if i >= int64(len(l.rest)) {
+		i := lane.next.Add(1) - 1
+		if i >= int64(len(lane.rest)) {
 			return
 		}
 
-		r := &l.rest[i]
-		if r.refused != nil {
-			l.out = c.finish(l.out, r, r.refused)
+		req := &lane.rest[i]
+		if req.refused != nil {
+			lane.out = c.finish(lane.out, req, req.refused)
 			continue
 		}
 
-		p := &c.paces[kindOf(r.cmd)]
-		if !p.inPlace.Load() {
-			c.sendLane(l) // dispatch may wait for a worker
-			c.dispatch(*r)
+		// A kind of request that has been slow goes to a worker, so that it does not block the
+		// connection. The replies that are ready must not wait for a free worker, or for a flush.
+		pace := &c.paces[kindOf(req.cmd)]
+		if !pace.inPlace.Load() {
+			c.sendLane(lane)
+			c.dispatch(*req)
 			continue
 		}
 
-		if r.cmd == cmdFlush {
-			c.sendLane(l)
+		if req.cmd == cmdFlush {
+			c.sendLane(lane)
 		}
 
-		c.inPlace(l, r)
-		p.observe(now() - l.entered)
+		c.inPlace(lane, req)
+		pace.observe(now() - lane.entered)
 	}
 }
 
-// inPlace executes r inline and appends the reply to l.out. A reply that is too large for l.out is
-// sent separately.
-func (c *conn) inPlace(l *lane, r *request) {
-	need := replySize(r)
+// inPlace executes req inline and appends the reply to lane.out. A reply that is too large for
+// lane.out is sent separately.
+func (c *conn) inPlace(lane *lane, req *request) {
+	need := replySize(req)
 	if need > outBytes {
-		c.executeLarge(l, r, need)
+		c.executeLarge(lane, req, need)
 		return
 	}
-	if cap(l.out)-len(l.out) < need {
-		c.sendLane(l)
+	if cap(lane.out)-len(lane.out) < need {
+		c.sendLane(lane)
 	}
-	c.enter(l)
-	l.out = c.answer(l.out, r)
-	c.leave(l)
+
+	c.enter(lane)
+	lane.out = c.answer(lane.out, req)
+	c.leave(lane)
 }
 
 // executeLarge executes a request with a large reply inline, and sends the reply from a separate
 // buffer.
-func (c *conn) executeLarge(l *lane, r *request, need int) {
-	c.sendLane(l)
-	g, err := c.acquire(need)
+func (c *conn) executeLarge(lane *lane, req *request, need int) {
+	c.sendLane(lane)
+	granted, err := c.acquire(need)
 	if err != nil {
 		return // the connection is broken
 	}
 
-	v := getBuffer(need)
-	c.enter(l)
-	v.b = c.answer(v.b, r)
-	c.leave(l)
-	c.send(v.b)
-	v.free()
-	c.budget.release(g)
+	reply := getBuffer(need)
+	c.enter(lane)
+	reply.b = c.answer(reply.b, req)
+	c.leave(lane)
+
+	c.send(reply.b)
+	reply.free()
+	c.budget.release(granted)
 }
 
 // sendLane sends the replies collected in l.
@@ -139,41 +151,46 @@ type requestCounts struct {
 	modified                bool
 }
 
-func (t *requestCounts) add(r *request) {
+func (t *requestCounts) add(req *request) {
 	t.requests++
-	if r.cmd == cmdFlush || r.flags&cmdFlagFUA != 0 {
+	if req.cmd == cmdFlush || req.flags&cmdFlagFUA != 0 {
 		t.flushes++
 	}
 
-	if r.refused == nil && r.cmd == cmdRead {
-		t.read += r.n
-	} else if r.refused == nil && r.cmd == cmdWrite {
-		t.written += r.n
+	if req.refused != nil {
+		return
 	}
 
-	modifies := r.cmd == cmdWrite || r.cmd == cmdTrim || r.cmd == cmdWriteZeroes
-	if modifies && r.refused == nil {
+	switch req.cmd {
+	case cmdRead:
+		t.read += req.n
+	case cmdWrite:
+		t.written += req.n
+		t.modified = true
+	case cmdTrim, cmdWriteZeroes:
 		t.modified = true
 	}
 }
 
-// count adds t to the connection's statistics and clears t.
-func (c *conn) count(t *requestCounts) {
-	c.stats.requests.Add(t.requests)
-	if t.flushes > 0 {
-		c.stats.flushes.Add(t.flushes)
+// count adds tally to the connection's statistics and clears tally.
+func (c *conn) count(tally *requestCounts) {
+	c.stats.requests.Add(tally.requests)
+
+	// Atomic writes are costly, so those that would change nothing are skipped.
+	if tally.flushes > 0 {
+		c.stats.flushes.Add(tally.flushes)
 	}
-	if t.written > 0 {
-		c.stats.written.Add(t.written)
+	if tally.written > 0 {
+		c.stats.written.Add(tally.written)
 	}
-	if t.modified && !c.stats.modified.Load() {
+	if tally.modified && !c.stats.modified.Load() {
 		c.stats.modified.Store(true)
 	}
-	if t.read > 0 {
-		c.stats.read.Add(t.read)
+	if tally.read > 0 {
+		c.stats.read.Add(tally.read)
 	}
 
-	*t = requestCounts{}
+	*tally = requestCounts{}
 }
 
 // leaveLane releases the queue position and the memory of a lane when its goroutine exits.

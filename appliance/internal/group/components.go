@@ -26,7 +26,10 @@ func (g *Group) connectDisks() {
 	})
 }
 
-// connectSettings creates the components of package settings. It follows connectDisks.
+// connectSettings creates the components of package settings. It must follow connectDisks.
+//
+// The components get functions instead of values wherever the group's state can change, or is set
+// up only later.
 func (g *Group) connectSettings() {
 	group := settings.Group{
 		Name:    g.Name,
@@ -38,6 +41,8 @@ func (g *Group) connectSettings() {
 		Event:   g.Event,
 	}
 
+	// The manager holds the settings that take effect at this gateway, such as limits and the
+	// weight.
 	g.Settings = settings.NewManager(group, settings.ManagerOptions{
 		Store:           member[settings.Values]{g.Record, func(f *Record) *settings.Values { return &f.Values }},
 		ConfiguredLimit: g.Home.configuredLimit(),
@@ -49,6 +54,8 @@ func (g *Group) connectSettings() {
 		Uncertified:     func() bool { return g.Shared.renewals.Invalid() != nil },
 	})
 
+	// The loader adopts the settings that the cluster has stored, for a group that has come from
+	// another gateway.
 	g.settingsLoader = settings.NewLoader(group, settings.LoaderOptions{
 		Arrival:        func() settings.Arrival { return g.Record.Get().Arrival },
 		Adopt:          g.adoptSettings,
@@ -57,6 +64,8 @@ func (g *Group) connectSettings() {
 		Loaded:         g.noteSettingsLoaded,
 	})
 
+	// The sender stores this gateway's settings in the cluster, where the next gateway's loader
+	// finds them.
 	g.AccessSender = settings.NewSender(group, g.settingsLoader, settings.SenderOptions{
 		Snapshot:  func() settings.Snapshot { return g.settings() },
 		Changes:   func() uint64 { return g.Record.changes.Load() + g.Shared.File.changes.Load() },
@@ -67,14 +76,20 @@ func (g *Group) connectSettings() {
 		Protected: func() bool { return g.Protector() != nil },
 	})
 
+	// The gateway keeps a copy of the settings that take effect at the provider, so that a provider
+	// that has lost them can get them back.
 	g.ProviderSettings = settings.NewProviderCopy(group, settings.ProviderCopyOptions{
-		Store: member[settings.AtProvider]{g.Record, func(f *Record) *settings.AtProvider { return &f.AtProvider }},
-		Paused: func() bool {
-			aboutToReopen := g.RemainingHead() != nil && g.Path.LocalCopy() != intercept.FullCopy
-			return aboutToReopen || g.Diverged.Get() != nil
-		},
+		Store:   member[settings.AtProvider]{g.Record, func(f *Record) *settings.AtProvider { return &f.AtProvider }},
+		Paused:  g.providerCopyPaused,
 		AddDisk: g.Disks.Add,
 	})
+}
+
+// providerCopyPaused reports whether the copy of the provider's settings must rest: the group is
+// about to be opened again, or its history has diverged from the cluster's.
+func (g *Group) providerCopyPaused() bool {
+	aboutToReopen := g.RemainingHead() != nil && g.Path.LocalCopy() != intercept.FullCopy
+	return aboutToReopen || g.Diverged.Get() != nil
 }
 
 // member is one member of a group's record, for a component that needs no other.
@@ -83,12 +98,19 @@ type member[T any] struct {
 	in     func(*Record) *T
 }
 
-func (m member[T]) Get() T { return *m.in(new(m.record.Get())) }
+// Get returns the member's current value.
+func (m member[T]) Get() T {
+	record := m.record.Get()
+	return *m.in(&record)
+}
 
+// Change applies fn to the member, and stores the whole record.
 func (m member[T]) Change(fn func(*T)) error {
 	return m.record.Change(func(f *Record) { fn(m.in(f)) })
 }
 
+// sealAndAwait returns when the provider has committed all writes that were acknowledged before the
+// call.
 func (g *Group) sealAndAwait(ctx context.Context) error {
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
@@ -98,6 +120,8 @@ func (g *Group) sealAndAwait(ctx context.Context) error {
 	return err
 }
 
+// applyWeight passes the group's weight to the write path and, if the group has one, to the
+// shipper.
 func (g *Group) applyWeight() {
 	g.Path.SetWeight(g.Home.weight())
 	if g.Shipper != nil {
@@ -108,7 +132,12 @@ func (g *Group) applyWeight() {
 // currentTerm returns the gateway's term, or 0 if the cluster is known to have granted a later one.
 func (g *Group) currentTerm() uint64 {
 	term := g.lastTerm()
-	if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); term < seen.GetTerm() || g.Diverged.Get() != nil {
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+
+	// A group that has diverged has lost its term, even if the latest status does not show a later
+	// term yet.
+	superseded := term < seen.GetTerm()
+	if superseded || g.Diverged.Get() != nil {
 		return 0
 	}
 	return term

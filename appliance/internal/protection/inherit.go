@@ -6,11 +6,11 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// inheritedTracking says that the source has tracked each disk under an ID since it had a state
-// hash. Both maps are by disk.
+// inheritedTracking describes the change tracking that an earlier gateway has left at the source.
+// Both maps are by the name of the disk.
 type inheritedTracking struct {
-	since  map[string]string
-	states map[string]leaf.State
+	since  map[string]string     // the ID under which the source tracks the disk's changes
+	states map[string]leaf.State // the disk's state hash when that tracking began
 }
 
 // InheritTracking lets the first round of an adopted machine read only the tracked changes of the
@@ -18,39 +18,58 @@ type inheritedTracking struct {
 // round fails, the next one reads everything.
 func (s *Service) InheritTracking(name string, since map[string]string, states map[string]leaf.State) error {
 	m, err := s.find(name)
-	if err == nil {
-		m.inherited.Store(&inheritedTracking{since, states})
+	if err != nil {
+		return err
 	}
-	return err
+	m.inherited.Store(&inheritedTracking{since: since, states: states})
+	return nil
 }
 
-// applyInheritedLocked changes the plan of a round accordingly. A local copy can be filled only by
-// reading. changing must be locked.
-func (m *machine) applyInheritedLocked(r *round, disks []api.RoundDisk) error {
+// applyInheritedLocked changes the plan of a round, so that it reads only the tracked changes of
+// the disks for which InheritTracking allows that. changing must be locked.
+func (m *machine) applyInheritedLocked(first *round, disks []api.RoundDisk) error {
+	// The tracking is used at most once, so the round after a failed one reads everything.
 	known := m.inherited.Swap(nil)
 	if known == nil {
 		return nil
 	}
 
+	// A local copy can be filled only by reading the whole disks.
 	ledger := m.path.Ledger()
-	if m.stored.Load().First != 0 || m.path.LocalCopy() != intercept.HashesOnly || m.path.RoundOpen() || m.path.LastSeq() != ledger.Committed.End {
+	firstRound := m.stored.Load().First == 0
+	if !firstRound || m.path.LocalCopy() != intercept.HashesOnly {
+		return nil
+	}
+
+	// The ledger's state hashes describe the volumes only if nothing was written after the commit.
+	if m.path.RoundOpen() || m.path.LastSeq() != ledger.Committed.End {
 		return nil
 	}
 
 	var unchecked []coverage
-	for i, d := range disks {
-		id := r.volumes[d.Name].ID()
-		if state, ok := ledger.States[id]; ok && known.since[d.Name] != "" && known.states[d.Name] == state {
-			disks[i].Since, disks[i].Reason = known.since[d.Name], ""
-			unchecked = append(unchecked, coverage{
-				Volume: id.UUID,
-				Paced:  r.began.UTC(),
-				Spans:  []span{{Bytes: d.Size}},
-				Urgent: true,
-			})
+	for i, disk := range disks {
+		volumeID := first.volumes[disk.Name].ID()
+		state, committed := ledger.States[volumeID]
+
+		// The tracked changes are complete only for a copy that has the content with which the
+		// tracking began. Any other disk keeps its plan.
+		tracked := known.since[disk.Name] != ""
+		if !committed || !tracked || known.states[disk.Name] != state {
+			continue
 		}
+
+		disks[i].Since = known.since[disk.Name]
+		disks[i].Reason = ""
+		unchecked = append(unchecked, coverage{
+			Volume: volumeID.UUID,
+			Paced:  first.began.UTC(),
+			Spans:  []span{{Bytes: disk.Size}},
+			Urgent: true,
+		})
 	}
 
+	// This gateway has never compared those disks, so an urgent check follows. The first recovery
+	// point does not wait for it.
 	m.mu.Lock()
 	m.pointFirst = true
 	m.mu.Unlock()

@@ -19,9 +19,9 @@ import (
 const acksRounds = 4
 
 // Commit implements rpc.ProviderServer.
-func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
+func (s *SessionService) Commit(ctx context.Context, request *rpc.CommitRequest) (*rpc.CommitReply, error) {
 	arrived := s.now().UnixNano()
-	group, err := rpc.ToGroup(r.GetGroup())
+	group, err := rpc.ToGroup(request.GetGroup())
 	if err != nil {
 		return nil, err
 	}
@@ -29,50 +29,30 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		return nil, err
 	}
 
+	// The gateway may have sent the commit as a delta, which only the head can expand.
 	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(group).Head() })
-	c, whole, err := head.Next(r.GetCommit())
+	commit, whole, err := head.Next(request.GetCommit())
 	if err != nil {
 		return nil, err
 	}
-	if group != c.Group {
-		return nil, fmt.Errorf("%w: commit of group %s sent for %s", rpc.ErrBadRequest, c.Group, group)
+	if group != commit.Group {
+		return nil, fmt.Errorf("%w: commit of group %s sent for %s", rpc.ErrBadRequest, commit.Group, group)
 	}
 	if err := s.fault(fault.Received); err != nil {
 		return nil, err
 	}
 
-	made, repeat, err := s.CheckCommit(r.GetTerm(), c)
+	// A gateway repeats a commit whose reply was lost, and then gets the existing point.
+	made, repeat, err := s.CheckCommit(request.GetTerm(), commit)
 	if err != nil {
 		return nil, err
 	}
 
 	if !repeat {
-		p, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(c.Group) })
+		made, err = s.commitNew(ctx, request, commit, whole, arrived)
 		if err != nil {
 			return nil, err
 		}
-
-		spent, err := s.putInline(ctx, p, c, r)
-		if err != nil {
-			return nil, err
-		}
-		if err := s.fault(fault.Put); err != nil {
-			return nil, err
-		}
-
-		began := time.Now()
-		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
-		made, err = s.commit(ctx, r.GetTerm(), c, whole, shift)
-		if errors.Is(err, rpc.ErrMissing) {
-			made, err = s.findCommitted(r.GetTerm(), c, err)
-		}
-		if err != nil {
-			return nil, err
-		}
-
-		spent.Add(s.raftWait(time.Since(began)))
-		rpc.SetServerTiming(ctx, spent)
-		s.packs.ForgetAcks(c.Packs)
 	}
 
 	if err := s.fault(fault.Committed); err != nil {
@@ -84,16 +64,59 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		Number:         made.Number,
 		TakesDeltas:    true,
 		Stuck:          s.packs.stuck(group),
-		HandoverWanted: s.packs.handovers.wanted(group, r.GetTerm()),
+		HandoverWanted: s.packs.handovers.wanted(group, request.GetTerm()),
 	}, nil
+}
+
+// commitNew makes a point of a commit that has passed CheckCommit. whole is the commit's canonical
+// encoding, and arrived is the time of the request in Unix nanoseconds.
+func (s *SessionService) commitNew(
+	ctx context.Context, request *rpc.CommitRequest, commit *chain.Commit, whole []byte, arrived int64,
+) (meta.Entry, error) {
+	replicas, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) {
+		return st.ReplicasOf(commit.Group)
+	})
+	if err != nil {
+		return meta.Entry{}, err
+	}
+
+	// Enough replicas must store each pack before the commit is proposed.
+	spent, err := s.putInline(ctx, replicas, commit, request)
+	if err != nil {
+		return meta.Entry{}, err
+	}
+	if err := s.fault(fault.Put); err != nil {
+		return meta.Entry{}, err
+	}
+
+	// The gateway's clock is not trusted, so the leader corrects the time of the point.
+	began := time.Now()
+	shift := consensus.View(s.raft, func(st *meta.State) int64 {
+		return st.ShiftFor(commit.Group, commit.Time, request.GetClock(), arrived)
+	})
+
+	made, err := s.commit(ctx, request.GetTerm(), commit, whole, shift)
+	if errors.Is(err, rpc.ErrMissing) {
+		made, err = s.findCommitted(request.GetTerm(), commit, err)
+	}
+	if err != nil {
+		return meta.Entry{}, err
+	}
+
+	spent.Add(s.raftWait(time.Since(began)))
+	rpc.SetServerTiming(ctx, spent)
+	s.packs.ForgetAcks(commit.Packs)
+	return made, nil
 }
 
 // CheckCommit validates a commit against the State. See meta.State.Check.
 func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
 	s.raft.Read(func(st *meta.State) {
-		if made, repeat, err = st.Check(term, c); err == nil && !repeat {
-			err = st.PointsOf(c.Group).CheckLimits(c.Name, c.Timeline)
+		made, repeat, err = st.Check(term, c)
+		if err != nil || repeat {
+			return
 		}
+		err = st.PointsOf(c.Group).CheckLimits(c.Name, c.Timeline)
 	})
 	return made, repeat, s.raft.ConfirmRefusal(err)
 }
@@ -104,14 +127,16 @@ func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.En
 // the new one, and the group's history would diverge from the gateway's.
 func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(); err != nil {
-		s.log.Info("a commit lacks packs, and it is not known whether an earlier attempt has committed it", "point", c.Point(), "err", err)
+		s.log.Info("a commit lacks packs, and it is not known whether an earlier attempt has committed it",
+			"point", c.Point(), "err", err)
 		return meta.Entry{}, s.raft.NotLeader()
 	}
+
 	made, repeat, err := s.CheckCommit(term, c)
-	if err == nil && !repeat {
-		err = missing
+	if err != nil || repeat {
+		return made, err
 	}
-	return made, err
+	return made, missing
 }
 
 // raftWait attributes the duration of a Raft proposal to the quorum or, in a cluster of one node,
@@ -126,16 +151,21 @@ func (s *SessionService) raftWait(took time.Duration) rpc.ServerTiming {
 }
 
 // putInline replicates the packs that came with the commit, and returns the time spent.
-func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.ServerTiming, error) {
-	named := make(map[pack.ID]bool, len(c.Packs))
-	for _, ref := range c.Packs {
+func (s *SessionService) putInline(
+	ctx context.Context, replicas meta.Replicas, commit *chain.Commit, request *rpc.CommitRequest,
+) (rpc.ServerTiming, error) {
+	// No pack is stored unless the commit names all of them.
+	named := make(map[pack.ID]bool, len(commit.Packs))
+	for _, ref := range commit.Packs {
 		named[ref.ID] = true
 	}
 
-	ids := make([]pack.ID, len(r.GetPacks()))
-	for i, b := range r.GetPacks() {
-		if ids[i] = pack.Sum(b); !named[ids[i]] {
-			return rpc.ServerTiming{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
+	ids := make([]pack.ID, len(request.GetPacks()))
+	for i, data := range request.GetPacks() {
+		ids[i] = pack.Sum(data)
+		if !named[ids[i]] {
+			return rpc.ServerTiming{}, fmt.Errorf("%w: pack %s came with a commit that does not name it",
+				rpc.ErrBadRequest, ids[i])
 		}
 	}
 
@@ -146,20 +176,21 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 
 	puts := make(chan put, len(ids))
 	for i, id := range ids {
-		b := r.GetPacks()[i]
+		data := request.GetPacks()[i]
 		go func() {
-			_, spent, err := s.packs.replicate(ctx, p, &rpc.PutPackRequest{
-				Group: c.Group,
-				Term:  r.GetTerm(),
+			_, spent, err := s.packs.replicate(ctx, replicas, &rpc.PutPackRequest{
+				Group: commit.Group,
+				Term:  request.GetTerm(),
 				ID:    id,
-				Data:  b,
+				Data:  data,
 			})
 			puts <- put{spent, err}
 		}()
 	}
 
+	// The transfers run concurrently, so the commit has waited as long as the slowest one.
 	var err error
-	var longest rpc.ServerTiming // the transfers run concurrently
+	var longest rpc.ServerTiming
 	for range ids {
 		one := <-puts
 		err = errors.Join(err, one.err)
@@ -171,10 +202,12 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 	return longest, err
 }
 
-// commit collects the acknowledgements of c's packs and proposes c.
-func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
+// commit collects the acknowledgements of a commit's packs, and proposes the commit.
+func (s *SessionService) commit(
+	ctx context.Context, term uint64, decoded *chain.Commit, data []byte, shift int64,
+) (meta.Entry, error) {
 	for round := 1; ; round++ {
-		t, err := s.packs.collectAcks(ctx, c)
+		tally, err := s.packs.collectAcks(ctx, decoded)
 		if err != nil {
 			return meta.Entry{}, err
 		}
@@ -182,25 +215,32 @@ func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 			return meta.Entry{}, err
 		}
 
-		acks, masks := t.Proof()
-		r, err := s.propose(c, meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift)
+		acks, masks := tally.Proof()
+		cmd := meta.Commit{Group: decoded.Group, Term: term, Data: data, Acks: acks, Masks: masks}
+		result, err := s.propose(decoded, cmd, shift)
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
 			continue
 		}
-		return r.Point, err
+		return result.Point, err
 	}
 }
 
 // propose proposes cmd, which holds the full encoding of c, in the shortest form that all members
 // support. shift is the correction of the commit's time, in nanoseconds.
 func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
-	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) { return st.PointsOf(c.Group).Head(), st.Level() })
+	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) {
+		return st.PointsOf(c.Group).Head(), st.Level()
+	})
 	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
+
+	// A delta applies only to the head from which it was made. After ErrDelta, an earlier attempt
+	// may have created the point, which the full encoding then finds.
 	if level >= meta.LevelDeltas && head.Point == c.Previous {
 		delta := &meta.DeltaCommit{ShiftedCommit: shifted}
-		if delta.Data = chain.Delta(cmd.Data, []byte(head.Data)); chain.IsDelta(delta.Data) {
-			if r, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) { // on ErrDelta, an earlier attempt may have created the point
-				return r, err
+		delta.Data = chain.Delta(cmd.Data, []byte(head.Data))
+		if chain.IsDelta(delta.Data) {
+			if result, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) {
+				return result, err
 			}
 		}
 	}

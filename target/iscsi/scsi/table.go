@@ -1,10 +1,13 @@
 package scsi
 
+// noAction is the service action of a command that its operation code alone identifies.
+const noAction = -1
+
 // command is one entry of the table of operation codes.
 type command struct {
 	name   string
 	opcode byte
-	action int // service action in byte 1, or -1
+	action int // service action in byte 1, or noAction
 	length int // of the CDB, in bytes
 	usage  []byte
 
@@ -24,7 +27,7 @@ func (c *command) mask() []byte {
 	m := make([]byte, c.length)
 	m[0] = c.opcode
 	copy(m[1:], c.usage)
-	if c.action >= 0 {
+	if c.action != noAction {
 		m[1] |= byte(c.action)
 	}
 	m[c.length-1] |= 0x04 // NACA
@@ -33,6 +36,7 @@ func (c *command) mask() []byte {
 
 func (c *command) offeredBy(u *Unit) bool { return c.offered == nil || c.offered(u) }
 
+// tableEntry holds the command of an operation code, or its commands by service action.
 type tableEntry struct {
 	plain   *command
 	actions []*command
@@ -50,20 +54,22 @@ func (e *tableEntry) action(sa uint16) *command {
 // table finds a command by its operation code; init fills it from commands.
 var table [256]tableEntry
 
-func lookup(u *Unit, cdb []byte) *command {
+// lookup returns the command that a CDB names, or nil if the unit does not support it. The CDB must
+// be padded to 16 bytes.
+func lookup(unit *Unit, cdb []byte) *command {
 	if len(cdb) < 16 {
 		return nil
 	}
 
-	e := &table[cdb[0]]
-	c := e.plain
-	if c == nil {
-		c = e.action(uint16(cdb[1] & 0x1f))
+	entry := &table[cdb[0]]
+	found := entry.plain
+	if found == nil {
+		found = entry.action(uint16(cdb[1] & 0x1f))
 	}
-	if c == nil || !c.offeredBy(u) {
+	if found == nil || !found.offeredBy(unit) {
 		return nil
 	}
-	return c
+	return found
 }
 
 // CDB usage of the common layouts, from byte 1 on.
@@ -78,6 +84,7 @@ var (
 	useAl12 = []byte{0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff}
 )
 
+// withFirst returns a copy of usage with another mask for byte 1 of the CDB.
 func withFirst(first int, usage []byte) []byte {
 	u := append([]byte(nil), usage...)
 	u[0] = byte(first)
@@ -94,9 +101,10 @@ func init() {
 	commands = append(commands, mediumCommands()...)
 	commands = append(commands, reservationCommands()...)
 	commands = append(commands, serviceCommands()...)
+
 	for _, c := range commands {
 		e := &table[c.opcode]
-		if c.action < 0 {
+		if c.action == noAction {
 			e.plain = c
 		} else {
 			e.actions = append(e.actions, c)
@@ -104,12 +112,13 @@ func init() {
 	}
 }
 
+// basicCommands returns the commands that identify and configure a unit.
 func basicCommands() []*command {
 	return []*command{
 		{
 			name:   "TEST UNIT READY",
 			opcode: opTestUnitReady,
-			action: -1,
+			action: noAction,
 			length: 6,
 			access: accessReady,
 			medium: true,
@@ -118,7 +127,7 @@ func basicCommands() []*command {
 		{
 			name:    "REQUEST SENSE",
 			opcode:  opRequestSense,
-			action:  -1,
+			action:  noAction,
 			length:  6,
 			usage:   []byte{1, 0, 0, 0xff},
 			unaware: true,
@@ -128,7 +137,7 @@ func basicCommands() []*command {
 		{
 			name:    "INQUIRY",
 			opcode:  opInquiry,
-			action:  -1,
+			action:  noAction,
 			length:  6,
 			usage:   []byte{1, 0xff, 0xff, 0xff},
 			unaware: true,
@@ -138,7 +147,7 @@ func basicCommands() []*command {
 		{
 			name:   "MODE SELECT(6)",
 			opcode: opModeSelect6,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{0x11, 0, 0, 0xff},
 			access: accessAdmin,
@@ -148,7 +157,7 @@ func basicCommands() []*command {
 		{
 			name:   "MODE SENSE(6)",
 			opcode: opModeSense6,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{0x08, 0xff, 0xff, 0xff},
 			access: accessReady,
@@ -158,7 +167,7 @@ func basicCommands() []*command {
 		{
 			name:   "START STOP UNIT",
 			opcode: opStartStopUnit,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{1, 0, 0x0f, 0xf7},
 			access: accessAdmin,
@@ -168,7 +177,7 @@ func basicCommands() []*command {
 		{
 			name:   "PREVENT ALLOW MEDIUM REMOVAL",
 			opcode: opPreventAllow,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{0, 0, 0, 0x03},
 			access: accessAdmin,
@@ -178,7 +187,7 @@ func basicCommands() []*command {
 		{
 			name:   "READ CAPACITY(10)",
 			opcode: opReadCapacity10,
-			action: -1,
+			action: noAction,
 			length: 10,
 			access: accessReady,
 			medium: true,
@@ -188,7 +197,7 @@ func basicCommands() []*command {
 		{
 			name:   "READ DEFECT DATA(10)",
 			opcode: opReadDefectData10,
-			action: -1,
+			action: noAction,
 			length: 10,
 			usage:  withFirst(0, useAl8),
 			access: accessReady,
@@ -199,7 +208,7 @@ func basicCommands() []*command {
 		{
 			name:   "READ DEFECT DATA(12)",
 			opcode: opReadDefectData12,
-			action: -1,
+			action: noAction,
 			length: 12,
 			usage:  useAl12,
 			access: accessReady,
@@ -210,7 +219,7 @@ func basicCommands() []*command {
 		{
 			name:   "MODE SELECT(10)",
 			opcode: opModeSelect10,
-			action: -1,
+			action: noAction,
 			length: 10,
 			usage:  withFirst(0x11, useAl8),
 			access: accessAdmin,
@@ -220,7 +229,7 @@ func basicCommands() []*command {
 		{
 			name:   "MODE SENSE(10)",
 			opcode: opModeSense10,
-			action: -1,
+			action: noAction,
 			length: 10,
 			usage:  []byte{0x18, 0xff, 0xff, 0, 0, 0, 0xff, 0xff},
 			access: accessReady,
@@ -230,7 +239,7 @@ func basicCommands() []*command {
 		{
 			name:    "REPORT LUNS",
 			opcode:  opReportLUNs,
-			action:  -1,
+			action:  noAction,
 			length:  12,
 			usage:   []byte{0, 0xff, 0, 0, 0, 0xff, 0xff, 0xff, 0xff},
 			unaware: true,
@@ -240,13 +249,14 @@ func basicCommands() []*command {
 	}
 }
 
+// transferCommands returns READ, WRITE, VERIFY and WRITE AND VERIFY, in each length of the CDB.
 func transferCommands() []*command {
-	read := func(name string, op byte, n int, usage []byte, parse func(*Op) bool) *command {
+	read := func(name string, opcode byte, length int, usage []byte, parse func(*Op) bool) *command {
 		return &command{
 			name:   name,
-			opcode: op,
-			action: -1,
-			length: n,
+			opcode: opcode,
+			action: noAction,
+			length: length,
 			usage:  usage,
 			access: accessRead,
 			medium: true,
@@ -255,12 +265,12 @@ func transferCommands() []*command {
 		}
 	}
 
-	write := func(name string, op byte, n int, usage []byte, parse func(*Op) bool) *command {
+	write := func(name string, opcode byte, length int, usage []byte, parse func(*Op) bool) *command {
 		return &command{
 			name:   name,
-			opcode: op,
-			action: -1,
-			length: n,
+			opcode: opcode,
+			action: noAction,
+			length: length,
 			usage:  usage,
 			access: accessWrite,
 			medium: true,
@@ -269,12 +279,12 @@ func transferCommands() []*command {
 		}
 	}
 
-	verify := func(name string, op byte, n int, usage []byte, parse func(*Op) bool) *command {
+	verify := func(name string, opcode byte, length int, usage []byte, parse func(*Op) bool) *command {
 		return &command{
 			name:   name,
-			opcode: op,
-			action: -1,
-			length: n,
+			opcode: opcode,
+			action: noAction,
+			length: length,
 			usage:  withFirst(useVer, usage),
 			access: accessRead,
 			medium: true,
@@ -283,12 +293,12 @@ func transferCommands() []*command {
 		}
 	}
 
-	writeVerify := func(name string, op byte, n int, usage []byte, parse func(*Op) bool) *command {
+	writeVerify := func(name string, opcode byte, length int, usage []byte, parse func(*Op) bool) *command {
 		return &command{
 			name:   name,
-			opcode: op,
-			action: -1,
-			length: n,
+			opcode: opcode,
+			action: noAction,
+			length: length,
 			usage:  withFirst(useVer, usage),
 			access: accessWrite,
 			medium: true,
@@ -315,14 +325,15 @@ func transferCommands() []*command {
 	}
 }
 
+// mediumCommands returns the other commands that work on ranges of blocks.
 func mediumCommands() []*command {
-	pre := []byte{0x02, 0xff, 0xff, 0xff, 0xff, 0, 0xff, 0xff}
+	useImmediate10 := []byte{0x02, 0xff, 0xff, 0xff, 0xff, 0, 0xff, 0xff}
 	atomic := func(u *Unit) bool { return u.id.AtomicMax > 0 }
 	return []*command{
 		{
 			name:    "WRITE ATOMIC(16)",
 			opcode:  opWriteAtomic16,
-			action:  -1,
+			action:  noAction,
 			length:  16,
 			usage:   []byte{0xf8, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0xff, 0xff},
 			access:  accessWrite,
@@ -334,9 +345,9 @@ func mediumCommands() []*command {
 		{
 			name:   "PRE-FETCH(10)",
 			opcode: opPreFetch10,
-			action: -1,
+			action: noAction,
 			length: 10,
-			usage:  pre,
+			usage:  useImmediate10,
 			access: accessRead,
 			medium: true,
 			parse:  parsePreFetch10,
@@ -345,7 +356,7 @@ func mediumCommands() []*command {
 		{
 			name:   "PRE-FETCH(16)",
 			opcode: opPreFetch16,
-			action: -1,
+			action: noAction,
 			length: 16,
 			usage:  withFirst(0x02, use16),
 			access: accessRead,
@@ -356,9 +367,9 @@ func mediumCommands() []*command {
 		{
 			name:   "SYNCHRONIZE CACHE(10)",
 			opcode: opSyncCache10,
-			action: -1,
+			action: noAction,
 			length: 10,
-			usage:  pre,
+			usage:  useImmediate10,
 			access: accessAdmin,
 			medium: true,
 			parse:  parseSync10,
@@ -367,7 +378,7 @@ func mediumCommands() []*command {
 		{
 			name:   "SYNCHRONIZE CACHE(16)",
 			opcode: opSyncCache16,
-			action: -1,
+			action: noAction,
 			length: 16,
 			usage:  withFirst(0x02, use16),
 			access: accessAdmin,
@@ -378,7 +389,7 @@ func mediumCommands() []*command {
 		{
 			name:   "WRITE SAME(10)",
 			opcode: opWriteSame10,
-			action: -1,
+			action: noAction,
 			length: 10,
 			usage:  use10,
 			access: accessWrite,
@@ -389,7 +400,7 @@ func mediumCommands() []*command {
 		{
 			name:   "WRITE SAME(16)",
 			opcode: opWriteSame16,
-			action: -1,
+			action: noAction,
 			length: 16,
 			usage:  withFirst(0xf9, use16),
 			access: accessWrite,
@@ -400,7 +411,7 @@ func mediumCommands() []*command {
 		{
 			name:   "UNMAP",
 			opcode: opUnmap,
-			action: -1,
+			action: noAction,
 			length: 10,
 			usage:  withFirst(0x01, useAl8),
 			access: accessWrite,
@@ -411,7 +422,7 @@ func mediumCommands() []*command {
 		{
 			name:   "COMPARE AND WRITE",
 			opcode: opCompareAndWrite,
-			action: -1,
+			action: noAction,
 			length: 16,
 			usage:  []byte{0xf8, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0xff},
 			access: accessWrite,
@@ -422,7 +433,7 @@ func mediumCommands() []*command {
 		{
 			name:   "ORWRITE(16)",
 			opcode: opOrWrite16,
-			action: -1,
+			action: noAction,
 			length: 16,
 			usage:  use16,
 			access: accessWrite,
@@ -433,12 +444,13 @@ func mediumCommands() []*command {
 	}
 }
 
+// reservationCommands returns RESERVE, RELEASE and the commands for persistent reservations.
 func reservationCommands() []*command {
 	list := []*command{
 		{
 			name:   "RESERVE(6)",
 			opcode: opReserve6,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{0x1f},
 			access: accessReady,
@@ -448,7 +460,7 @@ func reservationCommands() []*command {
 		{
 			name:   "RELEASE(6)",
 			opcode: opRelease6,
-			action: -1,
+			action: noAction,
 			length: 6,
 			usage:  []byte{0x1f},
 			parse:  parseReserve6,
@@ -456,6 +468,7 @@ func reservationCommands() []*command {
 		},
 	}
 
+	// In both lists, the position of a name is its service action.
 	for i, name := range []string{"READ KEYS", "READ RESERVATION", "REPORT CAPABILITIES", "READ FULL STATUS"} {
 		list = append(list, &command{
 			name:   "PERSISTENT RESERVE IN, " + name,
@@ -486,8 +499,9 @@ func reservationCommands() []*command {
 	return list
 }
 
+// serviceCommands returns the remaining commands that have a service action.
 func serviceCommands() []*command {
-	list := []*command{
+	return []*command{
 		{
 			name:   "EXTENDED COPY(LID1)",
 			opcode: opExtendedCopy,
@@ -519,9 +533,6 @@ func serviceCommands() []*command {
 			parse:  parseReceiveCopy,
 			run:    runCopyParameters,
 		},
-	}
-
-	return append(list, []*command{
 		{
 			name:   "READ CAPACITY(16)",
 			opcode: opServiceActionIn16,
@@ -574,5 +585,5 @@ func serviceCommands() []*command {
 			parse:  parseReportTasks,
 			run:    runReportTasks,
 		},
-	}...)
+	}
 }

@@ -47,8 +47,11 @@ type restorer struct {
 // takingRemote is a connection to the provider that records whether it has been granted a session.
 type takingRemote struct {
 	*replicate.Remote
-	taken  *bool
-	holder ident.UUID // if set, a restore that is resumed cannot undo a failover or a takeover that has happened since
+	taken *bool
+
+	// holder, if set, is the only gateway from which the group may be taken. A restore that is
+	// resumed then cannot undo a failover or a takeover that has happened since.
+	holder ident.UUID
 }
 
 func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
@@ -60,7 +63,9 @@ func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionReques
 
 // RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called
 // before the group is opened. The caller passes the lost blocks to ReportLost.
-func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) ([]replicate.LostBlocks, error) {
+func RestoreIfDecided(
+	ctx context.Context, home *group.Home, report func(what string, p *api.Progress),
+) ([]replicate.LostBlocks, error) {
 	r := &restorer{home: home, proc: home.Proc, report: report}
 	if err := r.undoForDecision(ctx); err != nil {
 		return nil, err
@@ -73,14 +78,16 @@ func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what st
 // run retries the restore until it succeeds, an operator cancels it, or ctx ends. After a permanent
 // error the group stays as it was, and an event gives the reason.
 func (r *restorer) run(ctx context.Context) error {
-	f := r.home.Record.Get()
-	if f.Act != group.ActRestore && f.Act != group.ActCancel {
+	record := r.home.Record.Get()
+	if record.Act != group.ActRestore && record.Act != group.ActCancel {
 		return nil
 	}
 
 	attempt, stop := r.untilCanceled(ctx)
 	defer stop()
 
+	// Nothing needs to be fetched if an interrupted restore, or a failback, has filled the
+	// directory.
 	if done, err := r.finishRestore(); err != nil || done {
 		return err
 	}
@@ -89,54 +96,77 @@ func (r *restorer) run(ctx context.Context) error {
 	}
 
 	for {
+		// The last attempt may have failed after it had set the old directory aside. It is then too
+		// late to cancel.
 		if done, err := r.finishRestore(); err != nil || done {
 			return err
 		}
 
 		if r.canceled() {
-			r.report("", nil)
-			r.home.Event("warning", "group.restore_failed", CanceledText(r.home.Name, f.From))
-			if !f.Holder.IsZero() { // there is no earlier directory to open
-				return errors.Join(errors.New("the adoption was canceled"), Abandon(r.home))
-			}
-			return Abandon(r.home)
+			return r.endCanceled(record)
 		}
 
 		stopWatching := r.watchOutage(attempt)
 		done, err := r.restore(attempt)
 		stopWatching()
 
+		// An adoption names the gateway that it replaces, and fails if another one has the group.
+		adoptionRefused := !record.Holder.IsZero() && errors.Is(err, rpc.ErrOwned)
 		switch {
 		case err == nil:
 			r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, done))
 			r.report("", nil)
 			return nil
 		case ctx.Err() != nil:
+			// The gateway is stopping. The record keeps the decision, so the next start resumes.
 			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
 		case r.canceled():
 			continue
 		case errors.Is(err, rpc.ErrInUse):
-			r.report("restoring group "+r.home.Name+": waiting for the gateway that has it to send its last writes; "+
+			r.report("restoring group "+r.home.Name+
+				": waiting for the gateway that has it to send its last writes; "+
 				"to continue without them, cancel the restore, and repeat it with --force", nil)
 			_ = backoff.Sleep(attempt, daemon.ProgressInterval) // the loop checks for both causes
 			continue
-		case isPermanent(err) || !f.Holder.IsZero() && errors.Is(err, rpc.ErrOwned):
-			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // continuing would create an empty group
-				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
-			}
-			text := r.failureText(err)
-			if wouldLose(err) {
-				text += "\nTo restore only the volumes that the provider has in full, at the newest point that it can read, add --force. " +
-					"The rest then stays at the group's present gateway"
-			}
-			r.home.Event("error", "group.restore_failed", text)
-			return Abandon(r.home)
+		case isPermanent(err) || adoptionRefused:
+			return r.endFailed(err)
 		}
 
-		r.home.Event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
+		r.home.Event("warning", "group.restoring",
+			fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
 		r.reportObstacle(obstacleText(err))
 		_ = backoff.Sleep(attempt, restoreRetry) // the loop checks for both causes
 	}
+}
+
+// endCanceled ends a restore that an operator has canceled. It returns nil if the group can be
+// opened as it was.
+func (r *restorer) endCanceled(record group.Record) error {
+	r.report("", nil)
+	r.home.Event("warning", "group.restore_failed", CanceledText(r.home.Name, record.From))
+
+	err := Abandon(r.home)
+	if !record.Holder.IsZero() { // an adoption has no earlier directory to open
+		return errors.Join(errors.New("the adoption was canceled"), err)
+	}
+	return err
+}
+
+// endFailed ends a restore after the permanent error cause. It returns nil if the group can be
+// opened as it was.
+func (r *restorer) endFailed(cause error) error {
+	// Without an earlier directory, continuing would create an empty group.
+	if exists, err := daemon.Exists(r.home.Dir()); err != nil || !exists {
+		return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, cause), err)
+	}
+
+	text := r.failureText(cause)
+	if wouldLose(cause) {
+		text += "\nTo restore only the volumes that the provider has in full, at the newest point that it can read, " +
+			"add --force. The rest then stays at the group's present gateway"
+	}
+	r.home.Event("error", "group.restore_failed", text)
+	return Abandon(r.home)
 }
 
 const outageAdvice = "check the provider nodes and the link, and it continues when they work again"
@@ -199,31 +229,41 @@ func (r *restorer) untilCanceled(ctx context.Context) (_ context.Context, stop f
 // group's own directory is unchanged.
 func Abandon(home *group.Home) error {
 	from := home.Record.Get().From
-	if own, _ := intercept.GroupIn(home.Dir()); own != from { // a directory that cannot be read does not have the group either
+
+	// If the directory has another group, or cannot be read, the cluster's group is not at this
+	// gateway. That is recorded before the decision is removed.
+	if own, _ := intercept.GroupIn(home.Dir()); own != from {
 		if err := home.SetUnrestored(from, true); err != nil {
 			return err
 		}
 	}
+
 	_ = home.Proc.Files.RemoveAll(home.RestoringDir()) // leftovers only use space until the next restore
 	return home.Record.Change(func(f *group.Record) {
-		f.Act, f.From = group.ActNone, ident.GroupID{}
-		f.Disks, f.Reserved = nil, nil
+		f.Act = group.ActNone
+		f.From = ident.GroupID{}
+		f.Disks = nil
+		f.Reserved = nil
 	})
 }
 
 // CanceledText says what it means that the restore of the cluster's group from into the named group
 // was canceled.
 func CanceledText(name string, from ident.GroupID) string {
-	return api.Step("the restore of group "+name+" was canceled, and its volumes here are unchanged. If the restore had already taken the group from another gateway, "+
-		"nothing protects it now; restore again with --from "+from.String()+", or run at that gateway", "weir group takeover GROUP")
+	text := "the restore of group " + name + " was canceled, and its volumes here are unchanged. " +
+		"If the restore had already taken the group from another gateway, nothing protects it now; " +
+		"restore again with --from " + from.String() + ", or run at that gateway"
+	return api.Step(text, "weir group takeover GROUP")
 }
 
 // failureText says what a restore that has failed permanently has changed.
 func (r *restorer) failureText(err error) string {
 	if r.taken {
-		return api.Step(fmt.Sprintf("group %s was not restored: %v. Its volumes here are unchanged, but the gateway that had the group is already fenced. "+
-			"Remove the cause and restore again with --from %s, or run at that gateway", r.home.Name, err, r.home.Record.Get().From),
-			"weir group takeover GROUP")
+		text := fmt.Sprintf("group %s was not restored: %v. "+
+			"Its volumes here are unchanged, but the gateway that had the group is already fenced. "+
+			"Remove the cause and restore again with --from %s, or run at that gateway",
+			r.home.Name, err, r.home.Record.Get().From)
+		return api.Step(text, "weir group takeover GROUP")
 	}
 	return fmt.Sprintf("group %s was not restored, and its volumes are unchanged: %v", r.home.Name, err)
 }
@@ -234,21 +274,22 @@ func isPermanent(err error) bool {
 	if vfs.IsNoSpace(err) {
 		return true
 	}
-	for _, e := range []error{replicate.ErrEmpty, replicate.ErrUnreadable, chain.ErrPartial, rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
-		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse, os.ErrPermission, target.ErrNoSpace} {
-		if errors.Is(err, e) {
-			return true
-		}
+
+	permanent := []error{
+		replicate.ErrEmpty, replicate.ErrUnreadable, chain.ErrPartial,
+		rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
+		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse,
+		os.ErrPermission, target.ErrNoSpace,
 	}
-	return false
+	return slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) })
 }
 
 // restore fills a new directory, sets the old one aside as a branch, and puts the new one in its
 // place. It returns a summary for users.
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
-	f := r.home.Record.Get()
+	record := r.home.Record.Get()
 	dir := r.home.RestoringDir()
-	if err := prepareDir(r.proc.Files, dir, f); err != nil {
+	if err := prepareDir(r.proc.Files, dir, record); err != nil {
 		return "", err
 	}
 
@@ -260,46 +301,43 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 
 	remote := replicate.NewRemote(client)
 	remote.Ballot = r.proc.HeldBallot
-	lossAccepted, err := decideLoss(ctx, r.home, rpc.NewProviderClient(client), f.From)
+	lossAccepted, err := decideLoss(ctx, r.home, rpc.NewProviderClient(client), record.From)
 	if err != nil {
 		return "", err
 	}
 
-	adoption := !f.Holder.IsZero() && len(f.Disks) == 0 // it loses nothing, because the machine's disks have all data
-	taking := takingRemote{remote, &r.taken, f.Holder}
+	// The adoption of a machine loses nothing, because the machine's disks have all data. It
+	// therefore needs no --force, and reports no loss.
+	adoption := !record.Holder.IsZero() && len(record.Disks) == 0
+	taking := takingRemote{remote, &r.taken, record.Holder}
 	opt := replicate.RestoreOptions{
-		Group:        f.From,
+		Group:        record.From,
 		Provider:     taking,
 		Content:      remote,
 		Gateway:      r.home.Shared.GatewayID,
 		GatewayName:  r.proc.CertName,
-		Cluster:      f.Cluster,
+		Cluster:      record.Cluster,
 		Dir:          dir,
 		Intercept:    r.home.PathOptions(),
 		NamesInUse:   r.home.Shared.Owner.NamesInUse(r.home),
-		TrustImages:  f.TrustDisks,
+		TrustImages:  record.TrustDisks,
 		CheckSpace:   spaceCheck(r.home),
-		Force:        f.Force || adoption,
+		Force:        record.Force || adoption,
 		LossAccepted: lossAccepted,
-		Report: func(step string, done, total int64) {
-			step = "restoring group " + r.home.Name + ": " + step
-			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{
-				What:  step,
-				Done:  done,
-				Total: total,
-				Unit:  "bytes",
-			})
-		},
+		Report:       r.reportStep,
 	}
 
+	// Existing disks become the volumes as they are. Otherwise the content is fetched, except for
+	// the blocks that the old directory already has.
 	var filled replicate.Filled
-	if len(f.Disks) > 0 {
-		opt.Provider = fittingRemote{taking, f.Disks}
-		filled, done, err = r.continueOnDisks(ctx, opt, f.Disks)
+	if len(record.Disks) > 0 {
+		opt.Provider = fittingRemote{taking, record.Disks}
+		filled, done, err = r.continueOnDisks(ctx, opt, record.Disks)
 	} else {
 		old := intercept.OpenOldContent(r.proc.Files.FS(), r.home.Dir())
 		defer old.Close()
-		opt.Near, opt.Similar = old.ReadAt, r.home.Similar
+		opt.Near = old.ReadAt
+		opt.Similar = r.home.Similar
 		opt.HashesOnly = adoption && !r.proc.InPair() // the first round reads the content from the VM
 		filled, err = replicate.Restore(ctx, opt)
 		done = filledText(filled)
@@ -313,6 +351,9 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	if !adoption {
 		reportLoss(r.home, filled)
 	}
+
+	// The old directory is touched only now that the new one is complete. From here on,
+	// finishRestore completes an interrupted restore.
 	if err := r.putAside(); err != nil {
 		return "", err
 	}
@@ -320,18 +361,33 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		return "", err
 	}
 
-	r.purgeReplaced(ctx, f.From)
+	r.purgeReplaced(ctx, record.From)
 	return done, nil
+}
+
+// reportStep reports the progress of one step of a restore, in bytes.
+func (r *restorer) reportStep(step string, done, total int64) {
+	step = "restoring group " + r.home.Name + ": " + step
+	r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{
+		What:  step,
+		Done:  done,
+		Total: total,
+		Unit:  "bytes",
+	})
 }
 
 // continueOnDisks makes the disks, which it gets by volume, the group's volumes. It also returns a
 // summary for users.
-func (r *restorer) continueOnDisks(ctx context.Context, opt replicate.RestoreOptions, disks map[string]string) (_ replicate.Filled, summary string, err error) {
+func (r *restorer) continueOnDisks(
+	ctx context.Context, opt replicate.RestoreOptions, disks map[string]string,
+) (_ replicate.Filled, summary string, err error) {
 	opt.Images, err = InspectImages(disks, nil, opt.TrustImages)
 	if err != nil {
 		return replicate.Filled{}, "", err
 	}
 
+	// A disk is known to hold a point only if its reservation, or else its sidecar, shows that
+	// nothing has written to it since.
 	reserved := r.home.Record.Get().Reserved
 	opt.Holds = func(p ident.Point, v chain.VolumeState) (replicate.Held, bool) {
 		if content, ok := reserved.Unwritten(disks[v.Name], v); ok {
@@ -346,16 +402,21 @@ func (r *restorer) continueOnDisks(ctx context.Context, opt replicate.RestoreOpt
 	}
 
 	if done.NoHashes != nil {
-		r.home.Event("warning", "group.unverified", fmt.Sprintf("the disks of group %s cannot be checked against their recovery point, "+
-			"so any damage in them will be replicated: %v", r.home.Name, done.NoHashes))
+		r.home.Event("warning", "group.unverified", fmt.Sprintf(
+			"the disks of group %s cannot be checked against their recovery point, "+
+				"so any damage in them will be replicated: %v", r.home.Name, done.NoHashes))
 	}
 
 	if len(done.Unverified) == 0 {
-		return done.Filled, fmt.Sprintf("continues on its disks after point %s; reads are checked against the hashes of the point that they hold", done.Point), nil
+		summary = fmt.Sprintf("continues on its disks after point %s; "+
+			"reads are checked against the hashes of the point that they hold", done.Point)
+		return done.Filled, summary, nil
 	}
 
-	return done.Filled, fmt.Sprintf("continues with the content of its disks, because a machine may have written to those of %s; the differences from point %s are sent next",
-		strings.Join(done.Unverified, ", "), done.Point), nil
+	summary = fmt.Sprintf("continues with the content of its disks, "+
+		"because a machine may have written to those of %s; the differences from point %s are sent next",
+		strings.Join(done.Unverified, ", "), done.Point)
+	return done.Filled, summary, nil
 }
 
 // spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file
@@ -366,7 +427,9 @@ func spaceCheck(home *group.Home) func(n int64) error {
 
 func freeSpace(home *group.Home) reserve.Space {
 	space := reserve.Measure(home.RestoringDir())
-	if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok { // in a pair, that of the fuller disk
+
+	// In a pair, the fuller disk counts.
+	if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok {
 		space.Free = min(space.Free, free)
 	}
 	return space
@@ -387,15 +450,22 @@ func prepareDir(files durable.Files, dir string, f group.Record) error {
 
 // useFilled installs a directory that a failback filled while the group was still open.
 func (r *restorer) useFilled(ctx context.Context) (done bool, err error) {
-	f := r.home.Record.Get()
-	if f.Filled == "" {
+	record := r.home.Record.Get()
+	if record.Filled == "" {
 		return false, nil
 	}
-	if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != f.From {
-		return false, r.home.Record.Change(func(f *group.Record) { f.Filled, f.InPlace = "", nil })
+
+	// If the directory does not hold the expected group, an ordinary restore takes over.
+	if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != record.From {
+		return false, r.home.Record.Change(func(record *group.Record) {
+			record.Filled = ""
+			record.InPlace = nil
+		})
 	}
 
-	if f.InPlace != nil {
+	// A failback in place has written to the old directory's bases, so no branch remains to be
+	// kept.
+	if record.InPlace != nil {
 		err = r.takeBases()
 	} else {
 		err = r.putAside()
@@ -408,9 +478,9 @@ func (r *restorer) useFilled(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 
-	r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, f.Filled))
-	if f.InPlace == nil {
-		r.purgeReplaced(ctx, f.From)
+	r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, record.Filled))
+	if record.InPlace == nil {
+		r.purgeReplaced(ctx, record.From)
 		err = r.home.RemoveEmptyBranches()
 	}
 
@@ -446,6 +516,8 @@ func (r *restorer) putInPlace() error {
 	return r.recordRestored()
 }
 
+// renameFilled gives the filled directory the group's name. Placing is recorded first, so that
+// finishRestore can tell the new directory from the old one after a crash.
 func (r *restorer) renameFilled() error {
 	if err := r.home.SetUnrestored(r.home.Record.Get().From, false); err != nil {
 		return err
@@ -456,24 +528,32 @@ func (r *restorer) renameFilled() error {
 	return r.proc.Files.Rename(r.home.RestoringDir(), r.home.Dir())
 }
 
+// recordRestored clears the state of the restore from the record, and decides how the group opens
+// its next session.
 func (r *restorer) recordRestored() error {
 	committed, _ := intercept.CommittedIn(r.home.Dir()) // opening the group reports an error
-	return r.home.Record.Change(func(f *group.Record) {
-		released := f.InPlace != nil && f.InPlace.Released
-		f.Failback, f.InPlace = nil, nil
-		f.Filled = ""
-		f.LossAccepted = ident.Point{}
-		f.Reserved = nil
-		f.Holder, f.Placing = ident.UUID{}, false
+	return r.home.Record.Change(func(record *group.Record) {
+		released := record.InPlace != nil && record.InPlace.Released
+		record.Failback = nil
+		record.InPlace = nil
+		record.Filled = ""
+		record.LossAccepted = ident.Point{}
+		record.Reserved = nil
+		record.Holder = ident.UUID{}
+		record.Placing = false
 
 		if released { // the group stays read-only
-			f.Act, f.From = group.ActNone, ident.GroupID{}
+			record.Act = group.ActNone
+			record.From = ident.GroupID{}
 			return
 		}
 
-		f.Act, f.ReadOnly = group.ActRestored, nil
-		if len(f.Disks) > 0 && committed.IsZero() {
-			f.Act = group.ActOverwrite
+		record.Act = group.ActRestored
+		record.ReadOnly = nil
+
+		// Disks that continue no committed point must replace the cluster's content.
+		if len(record.Disks) > 0 && committed.IsZero() {
+			record.Act = group.ActOverwrite
 		}
 	})
 }
@@ -483,12 +563,20 @@ func (r *restorer) recordRestored() error {
 // at all, or would set the new directory aside as a second branch.
 func (r *restorer) finishRestore() (done bool, err error) {
 	there, err := daemon.Exists(r.home.Dir())
-	if err != nil || there && !r.home.Record.Get().Placing {
+	if err != nil {
 		return false, err
 	}
 
+	// Without Placing, an existing directory is the old one, so nothing was interrupted. With it,
+	// the directory is the new one, and only the record is outdated.
+	if there && !r.home.Record.Get().Placing {
+		return false, nil
+	}
+
+	// The interruption came between the two renames, unless there is no filled directory.
 	if !there {
-		if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != r.home.Record.Get().From {
+		filled, err := intercept.GroupIn(r.home.RestoringDir())
+		if err != nil || filled != r.home.Record.Get().From {
 			return false, nil // there never was a group
 		}
 		if err := r.renameFilled(); err != nil {
@@ -500,7 +588,8 @@ func (r *restorer) finishRestore() (done bool, err error) {
 		return false, err
 	}
 
-	r.home.Event("info", "group.restored", fmt.Sprintf("group %s was restored; the gateway had stopped before it could put the data in place", r.home.Name))
+	r.home.Event("info", "group.restored", fmt.Sprintf(
+		"group %s was restored; the gateway had stopped before it could put the data in place", r.home.Name))
 	return true, nil
 }
 
@@ -513,17 +602,21 @@ func (r *restorer) putAside() error {
 	}
 
 	now := time.Now().UTC()
-	b := group.Branch{Name: group.BranchName(r.home.Name, now), At: now}
-	if r := r.home.Record.Get().ReadOnly; r != nil {
-		b.Reason = r.Reason
+	branch := group.Branch{Name: group.BranchName(r.home.Name, now), At: now}
+	if readOnly := r.home.Record.Get().ReadOnly; readOnly != nil {
+		branch.Reason = readOnly.Reason
 	}
-	if b.Group, err = intercept.GroupIn(r.home.Dir()); err != nil {
+
+	// A directory that cannot be read is kept too, because it may hold the only copy of some
+	// writes.
+	branch.Group, err = intercept.GroupIn(r.home.Dir())
+	if err != nil {
 		r.proc.Log.Warn("the group that was moved aside cannot be read", "err", err)
 	}
 
-	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), b) })
+	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), branch) })
 	if err != nil {
 		return err
 	}
-	return r.proc.Files.Rename(r.home.Dir(), r.home.Shared.GroupDir(b.Name))
+	return r.proc.Files.Rename(r.home.Dir(), r.home.Shared.GroupDir(branch.Name))
 }

@@ -9,20 +9,28 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// mark tells the other gateways of the home site that the disks are being written.
+// mark records in the cluster that the disks are being written, so that the other gateways of the
+// home site pause the VM and refuse to adopt it.
 func (m machine) mark(ctx context.Context, r record) error {
-	if !r.inPlace() || m.seen.GetMachine().GetLive() != nil {
-		return nil
+	// A restore to another place does not write the disks that those gateways may share. If the
+	// machine is live elsewhere, its disks at home are not the ones in use.
+	if !r.inPlace() || !m.atHome() {
 	}
 	return m.cluster.MarkWriting(ctx, m.id, api.OperationRestore, r.end(), r.Target.Only...)
 }
 
+// atHome reports whether the machine's live place is its home site, as opposed to the target of a
+// failover or a move.
+func (m machine) atHome() bool { return m.seen.GetMachine().GetLive() == nil }
+
 // foreignRuns returns a value that changes when the VM starts or stops on another host of its home
-// site.
-func (m machine) foreignRuns() (changed int64) {
-	if record := m.seen.GetMachine(); record.GetLive() == nil {
-		_, changed = describe.RanElsewhere(record, m.proc.CertName)
+// site. If it differs before and after a restore, that host may have written to shared disks. It is
+// 0 for a machine that is not at home.
+func (m machine) foreignRuns() int64 {
+	if !m.atHome() {
+		return 0
 	}
+	_, changed := describe.RanElsewhere(m.seen.GetMachine(), m.proc.CertName)
 	return changed
 }
 
@@ -30,17 +38,27 @@ func (m machine) foreignRuns() (changed int64) {
 // is known about the host of a gateway that is down, so it returns the gateways of that kind that
 // last had the VM.
 func (m machine) checkOtherHosts() (unknown []string, _ error) {
-	record := m.seen.GetMachine()
-	st, _, _ := m.cluster.Latest()
-	for _, x := range record.GetSightings() {
-		other, active := x.GetGateway(), x.GetState() == rpc.SightingRunning || x.GetState() == rpc.SightingPaused
+	status, _, _ := m.cluster.Latest()
+	if !m.atHome() {
+		return nil, nil
+	}
+
+	for _, sighting := range m.seen.GetMachine().GetSightings() {
+		gateway := sighting.GetGateway()
+		active := sighting.GetState() == rpc.SightingRunning || sighting.GetState() == rpc.SightingPaused
 		switch {
-		case !active || other == m.proc.CertName || record.GetLive() != nil:
-		case describe.GatewayIsDown(st, other):
-			unknown = append(unknown, other)
+		case !active:
+		// A VM that is off does not write. A paused one can resume at any time.
+		case gateway == m.proc.CertName:
+		// The restore itself deals with the VM on this host.
+		case describe.GatewayIsDown(status, gateway):
+			// The report may be outdated, and a refusal would prevent the restore after the loss of
+			// that host.
+			unknown = append(unknown, gateway)
 		default:
-			return nil, api.Advise(fmt.Errorf("%w: machine %s runs at gateway %s, possibly on the same images", api.ErrConflict, m.name, other),
-				"power it off there first")
+			conflict := fmt.Errorf("%w: machine %s runs at gateway %s, possibly on the same images",
+				api.ErrConflict, m.name, gateway)
+			return nil, api.Advise(conflict, "power it off there first")
 		}
 	}
 
