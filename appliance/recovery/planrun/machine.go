@@ -30,7 +30,7 @@ type machine struct {
 }
 
 func (x *execution) machine(index int) *machine {
-	records := x.journal.current().Machines
+	records := x.runRecord.current().Machines
 	var groups []string
 	for _, r := range records {
 		groups = append(groups, r.Group)
@@ -52,14 +52,14 @@ func (x *execution) machine(index int) *machine {
 	return m
 }
 
-func (m *machine) current() api.RunMachine { return m.journal.current().Machines[m.index] }
+func (m *machine) current() api.RunMachine { return m.runRecord.current().Machines[m.index] }
 
 func (m *machine) note(change func(*api.RunMachine)) {
-	m.journal.note(func(r *api.Run) { change(&r.Machines[m.index]) })
+	m.runRecord.note(func(r *api.Run) { change(&r.Machines[m.index]) })
 }
 
 func (m *machine) record(ctx context.Context, change func(*api.RunMachine)) error {
-	return m.journal.record(ctx, func(r *api.Run) { change(&r.Machines[m.index]) })
+	return m.runRecord.save(ctx, func(r *api.Run) { change(&r.Machines[m.index]) })
 }
 
 // warn adds a warning to the report, once.
@@ -253,7 +253,7 @@ func (m *machine) locate() (err error) {
 }
 
 func (m *machine) prepare(ctx context.Context) (err error) {
-	run := m.journal.current()
+	run := m.runRecord.current()
 	if m.prepared, err = m.Site.Prepare(ctx, run, run.Machines[m.index]); err != nil {
 		return err
 	}
@@ -341,9 +341,14 @@ const releaseGrace = 5 * time.Second
 func (m *machine) awaitUnused(ctx context.Context) error {
 	for giveUp := time.Now().Add(releaseGrace); m.prepared.InUse; {
 		if time.Now().After(giveUp) {
-			return errors.New("a machine that the plan did not start is running on its disks; keep that one and add --skip, or shut it down and repeat the command")
+			return errors.New("a machine that the plan did not start is running on its disks; " +
+				"keep that one and add --skip, or shut it down and repeat the command")
 		}
-		if err := cmp.Or(sleep(ctx, time.Second), m.prepare(ctx)); err != nil {
+
+		if err := sleep(ctx, time.Second); err != nil {
+			return err
+		}
+		if err := m.prepare(ctx); err != nil {
 			return err
 		}
 	}
@@ -401,7 +406,7 @@ func (m *machine) remove(ctx context.Context, record api.RunMachine) error {
 		}
 	}
 
-	if err := m.Site.Discard(ctx, m.journal.current(), record); err != nil {
+	if err := m.Site.Discard(ctx, m.runRecord.current(), record); err != nil {
 		return fmt.Errorf("deleting the clone of %s: %w", record.Group, err)
 	}
 	return m.record(ctx, func(r *api.RunMachine) { r.Phase = api.MachineRemoved })

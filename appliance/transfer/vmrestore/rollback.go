@@ -30,7 +30,7 @@ type revertedImage struct {
 
 // Rollback returns a guarded domain to one of the checkpoints, and removes the guard. It changes
 // nothing unless all images will have their hashes, and it can be repeated after an interruption.
-func (u *Journal) Rollback(ctx context.Context, t Target, c *Checkpoint) error {
+func (u *UndoLog) Rollback(ctx context.Context, t Target, c *Checkpoint) error {
 	key, err := logCipher(u.KeyFile)
 	if err != nil {
 		return err
@@ -149,7 +149,10 @@ func (m *revertedImage) revert(ctx context.Context, t Target, key cipher.AEAD) e
 		}
 		return cmp.Or(image.WriteAt(data, r.Off), ctx.Err())
 	})
-	return cmp.Or(err, image.Flush())
+
+	// The blocks that were reverted before an error are flushed too.
+	flushErr := image.Flush()
+	return cmp.Or(err, flushErr)
 }
 
 func (c *Checkpoint) revertTPM(key cipher.AEAD) error {
