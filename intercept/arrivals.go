@@ -29,8 +29,8 @@ type arrival struct {
 
 // arrivals stores the arrival times of uncommitted writes that cannot be recovered from the log,
 // because the writes were destaged or were not sealed when the process ended. It keeps one entry
-// for each position at which an epoch can begin. The times are used only to compute the lag, so a
-// group works without the file. Only one goroutine may add at a time; reads may be concurrent.
+// for each position at which an epoch can begin. The file is used only to compute the lag, so a
+// group works without it. Only one goroutine may add at a time; reads may be concurrent.
 type arrivals struct {
 	fs     vfs.FS
 	name   string

@@ -33,7 +33,8 @@ type Epoch struct {
 	staged   bool              // it ends inside a later round
 	taken    time.Time
 
-	firstRound bool // see InFirstRound
+	firstWrite time.Time // see FirstWrite
+	firstRound bool      // see InFirstRound
 }
 
 // EpochVolume describes one volume at the end of an epoch, whether or not it changed. Deleted
@@ -153,6 +154,7 @@ func (o *outbox) describe(epoch, before *Epoch) (*Epoch, error) {
 
 	o.stacks.Lock()
 	epoch.new.pieces = epoch.pieces
+	epoch.firstWrite = o.arrivalLocked(epoch.first)
 	o.stacks.Unlock()
 
 	for i := range epoch.after.volumes {

@@ -185,6 +185,8 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		firstSyncs:  g.firstSyncs,
 		sealer:      g.sealer,
 		commitWaits: g.commitWaits,
+		arrivals:    g.arrivals,
+		openedAt:    g.log.Watermark(),
 		meter:       g.meter,
 		logger:      logger,
 		now:         opt.Now,

@@ -35,6 +35,8 @@ type outbox struct {
 	firstSyncs  *firstSyncs
 	sealer      *sealer
 	commitWaits *commitWaits
+	arrivals    *arrivals
+	openedAt    ident.Seq // the last record that the log had when the group was opened
 	meter       *rateMeter
 	logger      *slog.Logger
 	now         func() time.Time

@@ -237,10 +237,17 @@ func (r *Remote) ReportHandover(ctx context.Context, group ident.GroupID, term u
 	return reply.GetHandoverWanted(), err
 }
 
+// firstWriteKey is the key under which the context of a commit has intercept.Epoch.FirstWrite. That
+// time is no part of the commit, whose encoding all releases share.
+type firstWriteKey struct{}
+
 func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	q := &rpc.CommitRequest{Group: c.Group.UUID[:], Term: term, Commit: c.Encode()}
 	if r.Now != nil {
 		q.Clock = r.Now().UnixNano()
+	}
+	if at, _ := ctx.Value(firstWriteKey{}).(time.Time); !at.IsZero() {
+		q.FirstWrite = at.UnixNano()
 	}
 
 	for _, p := range inline {

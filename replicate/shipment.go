@@ -246,6 +246,7 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 
 // answeredCommit sends the current commit and records its timing.
 func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint64, err error) {
+	ctx = context.WithValue(ctx, firstWriteKey{}, s.current.epoch.FirstWrite())
 	err = timed(ctx, s.stages, func(ctx context.Context) (err error) {
 		number, err = s.opt.Provider.Commit(ctx, term, s.current.commit, s.current.inline)
 		return err

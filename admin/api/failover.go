@@ -46,7 +46,8 @@ type Failover struct {
 	Newest  Point           `json:"newest,omitzero" doc:"the newest point, if the machine starts from an earlier one"`
 	Changed []string        `json:"changed_volumes,omitempty" doc:"volumes that were created, deleted or resized between the two points"`
 
-	Journal *JournalPoint `json:"journal,omitempty" doc:"the point that the time selects in the journal, if it was not assembled; a dry run checks the nearest stored point instead"`
+	Journal  *JournalPoint `json:"journal,omitempty" doc:"the point that the time selects in the journal, if it was not assembled; a dry run checks the nearest stored point instead"`
+	Coverage *Coverage     `json:"coverage,omitempty" doc:"for a point that was chosen by a time: whether it has all changes up to that time"`
 
 	LostRanges VolumeRanges `json:"lost_ranges,omitempty" doc:"the known ranges of the point whose data is lost; the disks have, or will get, a marker text there"`
 	Error      string       `json:"error,omitempty" doc:"why this node cannot read its record of the failover; the point and the disks are then unknown"`

@@ -39,6 +39,22 @@ func (j JournalPoint) Text(zone *time.Location) string {
 		text(j.Time), j.Estimate(), j.Nearest.End, text(j.Nearest.Time))
 }
 
+// Coverage says whether the point that a time selects has all changes up to that time.
+type Coverage struct {
+	Asked time.Time `json:"asked" doc:"the requested time"`
+	Point time.Time `json:"point" doc:"the time of the selected point, which may be in the journal"`
+	State string    `json:"state" enum:"complete,missing,unknown" doc:"complete: nothing changed between the point and the requested time; missing: the point lacks changes from that period"`
+	From  time.Time `json:"from,omitzero" doc:"the point has all changes before this time; absent if it is complete"`
+	Next  time.Time `json:"next,omitzero" doc:"the time of the first point after the requested time; absent: there is none yet"`
+}
+
+// The values of Coverage.State.
+const (
+	CoverageComplete = "complete"
+	CoverageMissing  = "missing"
+	CoverageUnknown  = "unknown"
+)
+
 // JournalStep is the activity of a group in one part of a period.
 type JournalStep struct {
 	Changed map[string]uint64 // bytes that hosts have changed, by class

@@ -33,7 +33,8 @@ type ReviewMachine struct {
 	Networks []ReviewNetwork `json:"networks,omitempty" doc:"one for each network interface"`
 	Warnings []string        `json:"warnings,omitempty"`
 
-	Journal *JournalPoint `json:"journal,omitempty" doc:"the point that the time selects in the journal; point is then the nearest stored one"`
+	Journal  *JournalPoint `json:"journal,omitempty" doc:"the point that the time selects in the journal; point is then the nearest stored one"`
+	Coverage *Coverage     `json:"coverage,omitempty" doc:"for a point that was chosen by a time: whether it has all changes up to that time"`
 }
 
 // ReviewNetwork is the connection of a network interface at the standby site.

@@ -66,11 +66,18 @@ const ProblemMediaType = "application/problem+json"
 const problemPrefix = "urn:weir:problem:"
 
 // ProblemOf converts err to a Problem. An error that wraps none of the sentinels is internal. If
-// err has an Action or a Field method, the Problem includes the advice or the field.
+// err has an Action or a Field method, the Problem includes the advice or the field. Advice that
+// was added to a daemon's Problem follows the daemon's own.
 func ProblemOf(err error) *Problem {
+	var added string
+	var a interface{ Action() string }
+	if errors.As(err, &a) {
+		added = a.Action()
+	}
+
 	var p *Problem
 	if errors.As(err, &p) {
-		return p
+		return p.withAdvice(added)
 	}
 
 	k := kinds[len(kinds)-1]
@@ -82,16 +89,27 @@ func ProblemOf(err error) *Problem {
 	}
 
 	p = &Problem{Type: problemPrefix + k.code, Title: k.err.Error(), Status: k.status, Detail: err.Error()}
-	var a interface{ Action() string }
-	if errors.As(err, &a) {
-		p.Action = a.Action()
-	}
+	p.Action = added
 
 	var f interface{ Field() string }
 	if errors.As(err, &f) {
 		p.Field = f.Field()
 	}
 	return p
+}
+
+// withAdvice returns p, or a copy of it that also has the added advice.
+func (p *Problem) withAdvice(added string) *Problem {
+	if strings.Contains(p.Action, added) {
+		return p
+	}
+
+	advised := *p
+	advised.Action = added
+	if !strings.Contains(added, p.Action) {
+		advised.Action = Steps(p.Action, added)
+	}
+	return &advised
 }
 
 func (p *Problem) Error() string {
@@ -118,11 +136,29 @@ func (p *Problem) Cause() string {
 
 // TextWithAdvice returns the text of err, followed by its advice.
 func TextWithAdvice(err error) string {
-	advice := ProblemOf(err).Action
-	if advice == "" || errors.As(err, new(*Problem)) { // the text of a Problem includes its advice
+	var received *Problem
+	all := ProblemOf(err)
+	if all.Action == "" || (errors.As(err, &received) && received == all) { // the text of a Problem includes its advice
 		return err.Error()
 	}
-	return shell.Append(err.Error(), advice)
+	return shell.Append(SplitAdvice(err))
+}
+
+// SplitAdvice returns the text of err without its advice, and the advice. If further text follows
+// the advice of a daemon, that advice stays in the cause.
+func SplitAdvice(err error) (cause, advice string) {
+	text, advice := err.Error(), ProblemOf(err).Action
+	var received *Problem
+	if !errors.As(err, &received) || received.Action == "" {
+		return text, advice
+	}
+
+	for _, suffix := range []string{" (" + received.Action + ")", "\n" + received.Action} {
+		if cause, found := strings.CutSuffix(text, suffix); found {
+			return cause, advice
+		}
+	}
+	return text, strings.TrimSpace(strings.Replace(advice, received.Action, "", 1))
 }
 
 // Unwrap returns the sentinel that p stands for, so that errors.Is works on errors received over

@@ -22,7 +22,8 @@ type Snapshot struct {
 	GroupID     string    `json:"group_id,omitempty"`
 	Expires     time.Time `json:"expires,omitzero" doc:"when the gateway deletes the snapshot; absent if it never does, and at a provider node"`
 
-	Journal *JournalPoint `json:"journal,omitempty" doc:"for a point that was chosen by a time: the point that the time selects in the journal, which was not assembled"`
+	Journal  *JournalPoint `json:"journal,omitempty" doc:"for a point that was chosen by a time: the point that the time selects in the journal, which was not assembled"`
+	Coverage *Coverage     `json:"coverage,omitempty" doc:"for a point that was chosen by a time: whether it has all changes up to that time"`
 }
 
 // SnapshotVolume is a volume within a point.

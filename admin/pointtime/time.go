@@ -31,9 +31,25 @@ var (
 		'W': 7 * 24 * time.Hour,
 	}
 
-	// absolute matches a day, a time of day, an offset and the name of a zone. Only the time of day
-	// is required.
-	absolute = regexp.MustCompile(`^(?:(.+?)[ T])?(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?([+-]\d\d(?::?\d\d)?)? ?([A-Z]{1,5})?$`)
+	// absolute matches a day, a time of day, AM or PM, an offset, the abbreviation of a zone, and a
+	// year. Only the time of day is required.
+	absolute = regexp.MustCompile(`^(?:(.+?)[ T])?(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?: ?([AP]M)\b)?` +
+		` ?([+-]\d\d(?::?\d\d)?)? ?([A-Z]{1,5})?(?: (\d{4}))?$`)
+
+	// epoch matches seconds since 1970. Without an at sign, only ten digits count.
+	epoch = regexp.MustCompile(`^(?:@(\d{1,10})|(\d{10}))(?:[.,](\d{1,9}))?$`)
+
+	// fullZone matches a zone's name at the end of a time, such as Europe/Vienna.
+	fullZone = regexp.MustCompile(` [A-Za-z]+(?:/[A-Za-z0-9_+-]+){1,2}$`)
+
+	// age matches what systemctl status appends to a time.
+	age = regexp.MustCompile(`; [^;]* ago$`)
+
+	// dateLike matches the start of a date or a time in digits.
+	dateLike = regexp.MustCompile(`^(\d+[-.]\d|\d{8}T)`)
+
+	// weekday matches the day of the week before a date.
+	weekday = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*,? `)
 )
 
 // Parse reads a time in the zone of now. A time of day means today even if it is in the future, so
@@ -44,14 +60,18 @@ var (
 // A local time that a change of the clocks repeats or skips gives api.ErrInvalid with both
 // readings.
 func Parse(text string, now time.Time) (time.Time, error) {
+	text = age.ReplaceAllString(strings.Join(strings.Fields(text), " "), "")
 	for _, layout := range []string{time.RFC3339, "20060102T150405Z0700"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, nil
 		}
 	}
 
-	upper := strings.Join(strings.Fields(strings.ToUpper(text)), " ")
-	if m := ago.FindStringSubmatch(upper); m != nil {
+	if m := epoch.FindStringSubmatch(text); m != nil {
+		return sinceEpoch(m[1]+m[2], m[3]).In(now.Location()), nil
+	}
+
+	if m := ago.FindStringSubmatch(strings.ToUpper(text)); m != nil {
 		n, err := strconv.Atoi(strings.TrimSpace(m[1]))
 		if err != nil { // "an hour"
 			n = 1
@@ -59,23 +79,50 @@ func Parse(text string, now time.Time) (time.Time, error) {
 		return now.Add(-time.Duration(n) * units[m[2][0]]), nil
 	}
 
-	m := absolute.FindStringSubmatch(upper)
+	if name := fullZone.FindString(text); name != "" {
+		zone, err := time.LoadLocation(name[1:])
+		if err != nil {
+			return time.Time{}, api.Advise(fmt.Errorf("%w: %s is not a known time zone", api.ErrInvalid, name[1:]),
+				"give a name such as Europe/Vienna, or an offset such as +0100")
+		}
+		text, now = strings.TrimSuffix(text, name), now.In(zone)
+	}
+
+	return parseAbsolute(strings.ToUpper(text), now)
+}
+
+// sinceEpoch converts the digits of the seconds since 1970, and those of their fraction.
+func sinceEpoch(whole, fraction string) time.Time {
+	seconds, _ := strconv.ParseInt(whole, 10, 64) // the pattern ensures numbers
+	if fraction == "" {
+		return time.Unix(seconds, int64(time.Second-1))
+	}
+	nanoseconds, _ := strconv.ParseInt((fraction + "00000000")[:9], 10, 64)
+	return time.Unix(seconds, nanoseconds)
+}
+
+// parseAbsolute reads a time of day, in upper case, with an optional day and zone.
+func parseAbsolute(text string, now time.Time) (time.Time, error) {
+	m := absolute.FindStringSubmatch(text)
 	if m == nil {
 		return time.Time{}, ErrNoTime
 	}
 
-	day, clock, offset, zone := m[1], m[2], m[3], m[4]
+	day := strings.TrimSpace(m[1] + " " + m[6]) // date(1) prints the year last
+	clock, half, offset, zone := m[2], m[3], m[4], m[5]
 	if fixed, ok := fixedZone(offset, zone); ok {
 		now, zone = now.In(fixed), ""
 	}
 
-	wall, ok := wallClock(day, clock, now)
-	if !ok {
+	date, validDate := parseDay(day, now)
+	sinceMidnight, validClock := parseClock(clock, half)
+	if !validDate || !validClock {
 		return time.Time{}, ErrNoTime
 	}
 
-	t, err := inZone(wall, now.Location(), zone)
-	if err == nil && strings.Count(clock, ":") == 2 && !strings.Contains(clock, ".") {
+	t, err := inZone(date.Add(sinceMidnight), now.Location(), zone)
+	wholeSeconds := strings.Count(clock, ":") == 2 && !strings.ContainsAny(clock, ".,")
+	if err == nil && wholeSeconds {
 		t = t.Add(time.Second - 1)
 	}
 	return t, err
@@ -91,26 +138,52 @@ func fixedZone(offset, name string) (*time.Location, bool) {
 	return time.FixedZone("", (n/100*60+n%100)*60), true
 }
 
-// wallClock returns what a clock shows, as a time in UTC.
-func wallClock(day, clock string, now time.Time) (time.Time, bool) {
+// parseDay returns the start of a day, as a time in UTC. A day of the week must fit the date.
+func parseDay(day string, now time.Time) (time.Time, bool) {
+	today := wallOf(now).Truncate(24 * time.Hour)
 	switch day {
 	case "", "TODAY":
-		day = now.Format(time.DateOnly)
+		return today, true
 	case "YESTERDAY":
-		day = wallOf(now).AddDate(0, 0, -1).Format(time.DateOnly)
+		return today.AddDate(0, 0, -1), true
 	}
 
+	// A day without a year is the last such day. Tomorrow counts as this year, so that a mistaken
+	// zone does not select a point of the year before.
+	named := weekday.FindString(day)
+	day = strings.TrimPrefix(day, named)
+	date, ok := parseDate(day)
+	for year := today.Year() + 1; !ok && year >= today.Year()-1; year-- {
+		date, ok = parseDate(day + " " + strconv.Itoa(year))
+		ok = ok && !date.After(today.AddDate(0, 0, 1))
+	}
+
+	fits := named == "" || strings.EqualFold(named[:3], date.Format("Mon"))
+	return date, ok && fits
+}
+
+func parseDate(text string) (time.Time, bool) {
+	for _, layout := range []string{time.DateOnly, "2 Jan 2006", "Jan 2 2006"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// parseClock returns the time since midnight. half is AM, PM, or "" for a 24-hour clock.
+func parseClock(clock, half string) (time.Duration, bool) {
 	if strings.Count(clock, ":") == 1 {
 		clock += ":00"
 	}
 
-	for _, layout := range []string{time.DateOnly, "2 Jan 2006", "Mon, 2 Jan 2006"} {
-		if t, err := time.Parse(layout+" "+time.TimeOnly, day+" "+clock); err == nil {
-			return t, true
-		}
+	layout := time.TimeOnly
+	if half != "" {
+		layout = "3:04:05PM"
 	}
 
-	return time.Time{}, false
+	t, err := time.Parse(layout, clock+half)
+	return t.Sub(t.Truncate(24 * time.Hour)), err == nil
 }
 
 func wallOf(t time.Time) time.Time {
@@ -164,18 +237,4 @@ func Format(t time.Time) string {
 		return t.Format(WithOffset)
 	}
 	return t.Format(time.DateTime)
-}
-
-// Gap says how far a point lies before the time that was asked for.
-func Gap(point, asked time.Time) string {
-	switch gap := asked.Sub(point).Truncate(time.Second); {
-	case gap < 0:
-		return (-gap).String() + " after the requested time"
-	case gap == 0:
-		return "at the requested time"
-	case gap >= 48*time.Hour:
-		return fmt.Sprintf("%d days and %d hours before the requested time", gap/(24*time.Hour), gap%(24*time.Hour)/time.Hour)
-	default:
-		return gap.String() + " before the requested time"
-	}
 }

@@ -30,6 +30,12 @@ var times = map[string]string{
 	"2026-12-20 14:00:00.5 +0100 CET": "12-20 13:00:00.5", "20 Dec 2026 14:00": "12-20 13:00:00", "20261220T140000Z": "12-20 14:00:00",
 	"Sun, 20 Dec 2026 14:00:00 +0100": "12-20 13:00:00.999", "2026-10-25 03:00": "10-25 02:00:00", "2026-03-29 03:00": "03-29 01:00:00",
 	"": "", "1400": "", "25:00": "", "2026-12-20": "", "yesterday": "", "1 month ago": "", "-5 minutes ago": "", "99999 weeks ago": "", "nightly": "",
+	"Dec 04 14:06:56": "12-04 13:06:56.999", "Dec  4 14:06:56.25": "12-04 13:06:56.25", "Sun 2026-12-20 14:00:00 CET": "12-20 13:00:00.999",
+	"Sun 2026-12-20 14:00:00 CET; 4 days ago": "12-20 13:00:00.999", "Sun Dec 20 14:00:00 CET 2026": "12-20 13:00:00.999",
+	"Sun Dec 20 02:00:00 PM CET 2026": "12-20 13:00:00.999", "Sun 20 Dec 2026 02:00:00 PM UTC": "12-20 14:00:00.999",
+	"Sun Dec 20 14:00:00 -03 2026": "12-20 17:00:00.999", "2:06 PM": "12-24 13:06:00", "12:06am": "12-23 23:06:00",
+	"@1798117200": "12-24 13:00:00.999", "1798117200.25": "12-24 13:00:00.25", "2026-12-20 14:00:00,25": "12-20 13:00:00.25",
+	"2026-12-20 14:00 America/New_York": "12-20 19:00:00", "Mon 2026-12-20 14:00": "", "Sun 14:00": "", "14:06 PM": "", "4711": "",
 	"run 14:00": "", "2026-02-30 14:00": "",
 }
 
@@ -77,4 +83,43 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q is %s, %v", text, at, err)
 		}
 	})
+}
+
+func TestDayWithoutAYearIsTheLastSuchDay(t *testing.T) {
+	for text, want := range map[string]int{"Dec 24 10:00": 2026, "Dec 25 00:10": 2026, "Dec 31 10:00": 2025, "Jan 02 10:00": 2026} {
+		if at, err := Parse(text, testNow(t)); err != nil || at.Year() != want {
+			t.Errorf("%q is %v, %v; want the year %d", text, at, err, want)
+		}
+	}
+}
+
+func TestAnswerSaysWhatIsMissing(t *testing.T) {
+	point := time.Date(2026, 12, 24, 14, 0, 0, 0, time.Local)
+	asked, next := point.Add(17*time.Second), point.Add(time.Minute)
+	for state, want := range map[string]string{
+		api.CoverageComplete: "nothing changed until then",
+		api.CoverageMissing:  "changes between 14:00:02 and 14:00:17 are missing; the next point is from " + Zoned(next),
+		api.CoverageUnknown:  "Weir cannot tell whether changes between 14:00:02 and 14:00:17 are missing; the next point is from " + Zoned(next),
+	} {
+		c := &api.Coverage{Point: point, State: state, From: point.Add(2 * time.Second), Next: next}
+		if got := Answer(point, asked, c); got != "17s before the requested time; "+want {
+			t.Errorf("%s: %s", state, got)
+		}
+		if got := Answer(point.Add(-time.Second), asked, c); got != "18s before the requested time" {
+			t.Errorf("%s, for another point: %s", state, got)
+		}
+	}
+
+	if got := Answer(point, asked, nil); !strings.Contains(got, "cannot tell") {
+		t.Errorf("from an older daemon: %s", got)
+	}
+}
+
+func TestUnknownFormGetsAnExample(t *testing.T) {
+	for label, example := range map[string]bool{"half past two": true, "24.12.2026": true, "nightly": false, "47": false} {
+		err := NotFound(label)
+		if !errors.Is(err, api.ErrNotFound) || strings.Contains(err.Error(), "minutes ago") != example {
+			t.Errorf("%q: %v", label, err)
+		}
+	}
 }

@@ -75,7 +75,7 @@ func openMachineFiles(ctx context.Context, v *visit) error {
 		return fmt.Errorf("%w: the recovery point has no disk", api.ErrNotFound)
 	}
 
-	point, volume := fmt.Sprint(p.Point.End), cmp.Or(v.query("volume"), disks[0].Volume)
+	point, volume := p.Point.ExactLabel(), cmp.Or(v.query("volume"), disks[0].Volume)
 	view, err := v.files(ctx, m.GroupID, point, volume)
 	if err != nil { // the other disks may be readable
 		view.Volume, view.Problem = volume, api.ProblemOf(v.explainOutage(err))

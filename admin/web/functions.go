@@ -38,6 +38,7 @@ func (s *Site) functions() template.FuncMap {
 		"now":           time.Now,
 		"zone":          zoneOf,
 		"moment":        momentText,
+		"coverage":      coverageText,
 		"date":          dateText,
 		"iso":           func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"exact":         func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },

@@ -237,8 +237,10 @@ type pickedTime struct {
 // Stored reports whether Point is the selected point.
 func (p pickedTime) Stored() bool { return p.Problem == nil && !p.Point.Journal.Usable() }
 
-// Distance says how far a point lies before the picked time.
-func (p pickedTime) Distance(point time.Time) string { return pointtime.Gap(point, p.Time) }
+// Answer says how far a point lies before the picked time, and whether it lacks changes.
+func (p pickedTime) Answer(point time.Time) string {
+	return pointtime.Answer(point, p.Time, p.Point.Coverage)
+}
 
 // pickedTime returns nil if the request has no time. It asks the cluster only once, so that its
 // form is not replaced while it runs.
@@ -257,7 +259,7 @@ func (v *visit) pickedTime(ctx context.Context, groupID string) *pickedTime {
 func (v *visit) pickTime(ctx context.Context, groupID, text string) (*pickedTime, error) {
 	at, err := pointtime.Parse(text, v.status.Now.Local())
 	if errors.Is(err, pointtime.ErrNoTime) {
-		return nil, fmt.Errorf("%w: %q is not a time", api.ErrInvalid, text)
+		return nil, notATime(text)
 	}
 	if err != nil {
 		return nil, err

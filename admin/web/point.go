@@ -44,6 +44,14 @@ type pointVolume struct {
 	Shares []barPart
 }
 
+// Label returns the name or the number by which the page's address selects the point.
+func (p pointView) Label() string {
+	if end, _, exact := api.ParseExactLabel(p.Key); exact {
+		return end
+	}
+	return p.Key
+}
+
 func openPoint(ctx context.Context, v *visit) error {
 	view, err := pointOf(ctx, v)
 	if err == nil && view.Name != "" && len(v.status.Groups) > 1 {
@@ -57,7 +65,7 @@ func openPoint(ctx context.Context, v *visit) error {
 		view.Moment[i].Group = cmp.Or(g.Title(), p.Group)
 	}
 
-	v.title, v.model = "Point "+view.Key, view
+	v.title, v.model = "Point "+view.Label(), view
 	return err
 }
 

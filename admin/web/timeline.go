@@ -73,9 +73,9 @@ type pointBar struct {
 // Link returns the address that selects a point, and leaves the bars in place.
 func (t timeline) Link(p api.Point) string {
 	if t.pointPages != "" {
-		return fmt.Sprint(t.pointPages, p.End)
+		return t.pointPages + p.ExactLabel()
 	}
-	return timelinePath(t.section, "point", fmt.Sprint(p.End))
+	return timelinePath(t.section, "point", p.ExactLabel())
 }
 
 // timelinePath returns the address of this page with the parameters q, of which one is replaced.

@@ -52,7 +52,7 @@ func serveTime(w http.ResponseWriter, r *http.Request) {
 	text := r.URL.Query().Get("text")
 	t, err := pointtime.Parse(text, time.Now())
 	if errors.Is(err, pointtime.ErrNoTime) {
-		err = api.Advise(fmt.Errorf("%w: %q is not a time", api.ErrInvalid, text), "write it like %s", pointtime.Forms)
+		err = notATime(text)
 	}
 
 	w.Header().Set("Content-Type", "application/json")
@@ -76,3 +76,11 @@ func minuteText(t time.Time) string {
 	}
 	return t.Format("15:04 MST")
 }
+
+// notATime returns the error for the text of a time field that has no known form.
+func notATime(text string) error {
+	return api.Advise(fmt.Errorf("%w: %q is not a time", api.ErrInvalid, text), "write it like %s", pointtime.Forms)
+}
+
+// coverageText says whether the point that a time has selected lacks changes.
+func coverageText(c *api.Coverage) string { return pointtime.Answer(c.Point, c.Asked, c) }

@@ -93,6 +93,7 @@ func (f *fsm) applyLocked(l *raft.Log) meta.Result {
 		f.err = fmt.Errorf("log entry %d: %w; this build is too old for the cluster", l.Index, r.Err)
 	}
 	f.index = l.Index
+	r.FirstWrite = meta.DecodeFirstWrite(l.Extensions)
 	return r
 }
 

@@ -159,12 +159,17 @@ func (s *Server) NotLeader() error {
 // Propose commits cmd through Raft and returns the result of applying it. After a NotLeader error
 // it is unknown whether cmd took effect. Commands may be proposed again.
 func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
+	return s.ProposeCommit(cmd, meta.FirstWrite{})
+}
+
+// ProposeCommit is Propose for a commit. Each node finds first in the command's meta.Result.
+func (s *Server) ProposeCommit(cmd meta.Command, first meta.FirstWrite) (meta.Result, error) {
 	if !s.calls.begin() {
 		return meta.Result{}, s.NotLeader()
 	}
 	defer s.calls.end()
 
-	f := s.core.Apply(meta.Encode(cmd), ProposeTimeout)
+	f := s.core.ApplyLog(raft.Log{Data: meta.Encode(cmd), Extensions: first.Encode()}, ProposeTimeout)
 	if err := s.hooks.Proposed(cmd.Kind()); err != nil {
 		return meta.Result{}, err
 	}

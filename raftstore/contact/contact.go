@@ -33,6 +33,8 @@ type Report struct {
 	Complete bool          `json:"complete,omitempty"` // unlisted groups have no lag and were not cut over
 
 	Policies []Policy `json:"policies,omitempty"` // the gateway's default, and the groups that differ from it
+
+	ClockAheadSeconds int64 `json:"-"` // how far its clock is ahead of the leader's; not stored
 }
 
 // Policy is the protection that a gateway expects for a group. The cluster only stores and relays

@@ -50,6 +50,7 @@ type (
 		groupReport
 		GetLeaving() bool
 		GetComplete() bool
+		GetClockAheadSeconds() int64
 	}
 	groupPolicy interface {
 		GetGroup() []byte
@@ -118,6 +119,8 @@ func ToGatewayReport[G groupReport, P groupPolicy](m gatewayReport, more []G, po
 		Moved:    first.Moved,
 		Leaving:  m.GetLeaving(),
 		Complete: m.GetComplete(),
+
+		ClockAheadSeconds: m.GetClockAheadSeconds(),
 	}
 
 	for _, g := range more {
@@ -139,6 +142,7 @@ func FromCalls(calls []contact.Call) []*peer.GatewayCall {
 		if r := c.Report; r != nil {
 			m.Group, m.LagMs, m.Moved, m.Leaving = r.Group[:], r.Lag.Milliseconds(), r.Moved, r.Leaving
 			m.Complete = r.Complete
+			m.ClockAheadSeconds = r.ClockAheadSeconds
 			for _, g := range r.More {
 				m.More = append(m.More, &peer.CallGroup{Group: g.Group[:], LagMs: g.Lag.Milliseconds(), Moved: g.Moved})
 			}

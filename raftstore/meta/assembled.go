@@ -64,7 +64,7 @@ func (m *InsertPoint) apply(s *State, _ uint64) Result {
 	if e, err := g.kept(c.Point()); err == nil {
 		return Result{Point: e, Repeat: true}
 	}
-	if err := g.CheckAssembledLimit(); err != nil {
+	if err := g.checkAssembledLimit(); err != nil {
 		return Result{Err: err}
 	}
 
@@ -122,12 +122,49 @@ func (ps *Points) bringBack(m *InsertPoint, c *chain.Commit) (_ packedPoint, ok 
 	return p, true
 }
 
-// CheckAssembledLimit returns rpc.ErrInUse if the group may have no further assembled point.
-func (ps *Points) CheckAssembledLimit() error {
+// checkAssembledLimit returns rpc.ErrInUse if the group may have no further assembled point.
+func (ps *Points) checkAssembledLimit() error {
 	if len(ps.unnamedAssembled()) >= assembledMax {
 		return refuse(rpc.ErrInUse, "the group already has %d points that were assembled from its journal; delete some, or wait a day until they expire", assembledMax).Err
 	}
 	return nil
+}
+
+// Displaced returns the numbers of the assembled points that must be deleted before a group can have
+// another one. They are those that were assembled first, among the points without a name, a pin or
+// a lock. A point that selected reports is taken only if no other is left. Displaced returns
+// rpc.ErrInUse if there are too few such points.
+func (s *State) Displaced(id ident.GroupID, selected func(number uint64) bool) ([]uint64, error) {
+	g, err := s.group(id)
+	if err != nil {
+		return nil, err
+	}
+
+	unnamed := g.unnamedAssembled()
+	excess := len(unnamed) + 1 - assembledMax
+	if excess <= 0 {
+		return nil, nil
+	}
+
+	slices.SortStableFunc(unnamed, func(a, b assembledPoint) int { return cmp.Compare(a.until, b.until) })
+	protected := s.protected(g)
+	var unused, aboutToBeUsed []uint64
+	for _, p := range unnamed {
+		switch {
+		case protected[p.number]:
+		case selected(p.number):
+			aboutToBeUsed = append(aboutToBeUsed, p.number)
+		default:
+			unused = append(unused, p.number)
+		}
+	}
+
+	candidates := append(unused, aboutToBeUsed...)
+	if len(candidates) < excess {
+		return nil, refuse(rpc.ErrInUse, "the group has %d points that were assembled from its journal, and all are in use; "+
+			"delete a clone of one of them, or give one a name", assembledMax).Err
+	}
+	return candidates[:excess], nil
 }
 
 func (ps *Points) searchAssembled(number uint64) (int, bool) {

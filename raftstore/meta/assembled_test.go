@@ -54,6 +54,36 @@ func TestAssembledPointsAreKeptForADay(t *testing.T) {
 	}
 }
 
+func TestOldestUnusedAssembledPointGivesWay(t *testing.T) {
+	c := upgraded(t, Rule{Last: 1})
+	var all []Entry
+	for i := range time.Duration(assembledMax + 3) {
+		all = append(all, c.dated(noon.Add(i*time.Second), noon.Add(i*time.Second)))
+	}
+	c.thinned()
+
+	// The points are assembled from the newest to the oldest.
+	all = all[:assembledMax+2]
+	slices.Reverse(all)
+	for i, e := range all[:assembledMax+1] {
+		cmd := insertion(e)
+		cmd.Now = noon.Add(time.Hour + time.Duration(i)).UnixNano()
+		c.must(cmd)
+		if i == 0 {
+			c.must(&NamePoint{e.Point, "kept"})
+		}
+	}
+
+	numbers, err := c.s.Displaced(groupID(1), func(number uint64) bool { return number == all[1].Number })
+	if err != nil || !slices.Equal(numbers, []uint64{all[2].Number}) {
+		t.Fatalf("the points %v give way, %v; want %d", numbers, err, all[2].Number)
+	}
+
+	c.refused(insertion(all[assembledMax+1]), rpc.ErrInUse)
+	c.must(&Prune{[]PruneGroup{{Group: groupID(1), Delete: numbers}}})
+	c.must(insertion(all[assembledMax+1]))
+}
+
 func TestInsertPointRefusesAnotherPlace(t *testing.T) {
 	c := upgraded(t, Rule{Last: 2})
 	var all []Entry

@@ -63,6 +63,8 @@ type Result struct {
 	Object    Object          // AddObject: the object, new or added before
 	Marked    []uint32        // MarkObjects: objects that may have been condemned, spared or dropped
 	Banned    []pack.ID       // BanObjects: objects that can no longer be added
+
+	FirstWrite FirstWrite // Commit: set from the Raft entry, and not by Apply
 }
 
 // Forgotten lists the deleted points of a group by number.

@@ -1,18 +1,23 @@
 package meta
 
 import (
+	"encoding/binary"
 	"slices"
 	"sort"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 const (
-	// clockSlack is how far two clocks may differ before one of them counts as wrong.
+	// clockSlack is how far the leader's clock must be behind a group's head before the times of
+	// the points go backwards.
 	clockSlack = int64(time.Minute)
 	// shiftSlack is the error allowed in a point's time, so that many points can share one shift.
-	shiftSlack = int64(2 * time.Second)
+	shiftSlack = int64(rpc.ClockTolerance)
+	// earlySlack is how much too early a point may appear whose time is corrected.
+	earlySlack = int64(100 * time.Millisecond)
 )
 
 // ShiftedCommit is a Commit with a correction for the gateway's clock. The point's time is the
@@ -44,20 +49,30 @@ func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 		return 0
 	}
 
-	want, floor := sealed, g.headTime
-	if sent != 0 && !within(sent, now, clockSlack) {
+	// The difference of the clocks includes the delay of the link. That can only make the point
+	// appear later, so that no time selects content that was written after it.
+	want, earliest := sealed, sealed-shiftSlack
+	if sent != 0 && !within(sent, now, shiftSlack) {
 		want += now - sent
+		earliest = want - earlySlack
+	}
+
+	// An epoch that would precede the head was sealed before the difference changed.
+	floor, previous := g.headTime, g.shiftOf(g.numbers)
+	if want < floor && sealed+previous >= floor {
+		want = sealed + previous
 	}
 	if want > now || want < floor {
-		want = now
+		want, earliest = now, now-shiftSlack
 	}
 	if floor > now+clockSlack {
 		floor = 0
 	}
 
 	want = max(want, floor)
-	for _, by := range []int64{0, g.shiftOf(g.numbers)} {
-		if at := sealed + by; at >= floor && within(at, want, shiftSlack) && at <= max(now+shiftSlack, floor) {
+	latest := min(want+shiftSlack, max(now+shiftSlack, floor))
+	for _, by := range []int64{0, previous} {
+		if at := sealed + by; at >= max(floor, earliest) && at <= latest {
 			return by
 		}
 	}
@@ -142,4 +157,39 @@ func (ps *Points) Oldest() int64 {
 		return false
 	})
 	return at
+}
+
+// FirstWrite bounds the time at which the first write after the previous point arrived. The times
+// are Unix nanoseconds by the cluster's clock, and 0 if they are unknown. A FirstWrite is no part
+// of the State. It accompanies the commit in the extensions of the Raft entry, which earlier builds
+// store and ignore.
+type FirstWrite struct {
+	NotBefore int64
+	NotAfter  int64
+}
+
+// The first byte and the length of an encoded FirstWrite.
+const (
+	firstWriteTag   = 1
+	firstWriteBytes = 17
+)
+
+// Encode returns the extensions of a commit's Raft entry, which are nil if nothing is known.
+func (w FirstWrite) Encode() []byte {
+	if w == (FirstWrite{}) {
+		return nil
+	}
+	b := binary.LittleEndian.AppendUint64([]byte{firstWriteTag}, uint64(w.NotBefore))
+	return binary.LittleEndian.AppendUint64(b, uint64(w.NotAfter))
+}
+
+// DecodeFirstWrite is the inverse of Encode. Any other input gives the zero value.
+func DecodeFirstWrite(b []byte) FirstWrite {
+	if len(b) != firstWriteBytes || b[0] != firstWriteTag {
+		return FirstWrite{}
+	}
+	return FirstWrite{
+		NotBefore: int64(binary.LittleEndian.Uint64(b[1:])),
+		NotAfter:  int64(binary.LittleEndian.Uint64(b[9:])),
+	}
 }

@@ -55,6 +55,8 @@ func TestTimeOfAPoint(t *testing.T) {
 	for name, x := range map[string]struct{ sealed, sent, now, want time.Duration }{ // offsets from the head's time
 		"sent late":                {h, 5 * h, 5 * h, h},
 		"gateway behind":           {2 * h, 2 * h, 5 * h, 5 * h},
+		"gateway a bit behind":     {h, h, h + 3*time.Second, h + 3*time.Second},
+		"within the tolerance":     {h, h, h + time.Second, h},
 		"gateway ahead, sent late": {11 * h, 15 * h, 5 * h, h},
 		"set right before sending": {11 * h, 5 * h, 5 * h, 5 * h},
 		"new leader a bit behind":  {0, 0, -10 * time.Second, 0},
@@ -102,4 +104,13 @@ func TestUpgradeLeavesChosenRules(t *testing.T) {
 			t.Errorf("group %d keeps %+v, want %+v", g, got, want)
 		}
 	}
+}
+
+func FuzzFirstWrite(f *testing.F) {
+	f.Add(FirstWrite{NotBefore: 1, NotAfter: 2}.Encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if w := DecodeFirstWrite(b); w != (FirstWrite{}) && !slices.Equal(w.Encode(), b) {
+			t.Errorf("%x is decoded as %+v", b, w)
+		}
+	})
 }

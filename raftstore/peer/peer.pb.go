@@ -257,19 +257,20 @@ func (x *HasReply) GetFreed() uint64 {
 
 // GatewayCall is the latest call from a gateway that a node knows of; see package contact.
 type GatewayCall struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	Stamp         int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	AgeMs         int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	Group         []byte                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // this and the following fields are as in GatewayReport; empty: the gateway sent no report
-	LagMs         int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
-	Moved         bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
-	Leaving       bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	More          []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
-	Complete      bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
-	Policies      []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Gateway           string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Stamp             int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	AgeMs             int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Group             []byte                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // this and the following fields are as in GatewayReport; empty: the gateway sent no report
+	LagMs             int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Moved             bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
+	Leaving           bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	More              []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
+	Complete          bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
+	ClockAheadSeconds int64                  `protobuf:"zigzag64,10,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"`
+	Policies          []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GatewayCall) Reset() {
@@ -363,6 +364,13 @@ func (x *GatewayCall) GetComplete() bool {
 		return x.Complete
 	}
 	return false
+}
+
+func (x *GatewayCall) GetClockAheadSeconds() int64 {
+	if x != nil {
+		return x.ClockAheadSeconds
+	}
+	return 0
 }
 
 func (x *GatewayCall) GetPolicies() []*CallPolicy {
@@ -1326,7 +1334,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xa6\x02\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xd6\x02\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1336,7 +1344,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\a \x01(\bR\aleaving\x12&\n" +
 	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\t \x01(\bR\bcomplete\x12/\n" +
+	"\bcomplete\x18\t \x01(\bR\bcomplete\x12.\n" +
+	"\x13clock_ahead_seconds\x18\n" +
+	" \x01(\x12R\x11clockAheadSeconds\x12/\n" +
 	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpolicies\"\xae\x01\n" +
 	"\n" +
 	"CallPolicy\x12\x14\n" +

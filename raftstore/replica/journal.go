@@ -37,6 +37,7 @@ type JournalPoint struct {
 	journal.Point
 	Estimate   time.Duration // of the assembly
 	Assembling bool
+	Sequel     journal.Sequel // of the point, or else of the point JournalQuery.Above
 }
 
 // FindInJournal returns the newest point of a group's journal that matches q. Its Number is 0 if
@@ -44,6 +45,10 @@ type JournalPoint struct {
 func (s *Set) FindInJournal(id ident.GroupID, q JournalQuery) (p JournalPoint, deleted []uint64, err error) {
 	err = s.store.WhileOpen(func() (err error) {
 		p.Point, deleted, err = s.journal.Find(id, q)
+		if err != nil {
+			return err
+		}
+		p.Sequel, err = s.journal.Sequel(id, max(p.Number, q.Above), q.Time)
 		return err
 	})
 	p.Estimate = time.Duration(p.Commits)*assemblyPerCommit + time.Duration(float64(p.Bytes)/assemblyBytesPerSecond*float64(time.Second))

@@ -182,6 +182,8 @@ type FindInJournalReply struct {
 	Point         *JournalPoint          `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`             // absent: the journal has no point between the stored one and the time
 	Unusable      string                 `protobuf:"bytes,2,opt,name=unusable,proto3" json:"unusable,omitempty"`       // why the point cannot be assembled at present; empty: it can
 	Deleted       []uint64               `protobuf:"varint,3,rep,packed,name=deleted,proto3" json:"deleted,omitempty"` // in a forwarded call: numbers of the deleted points after above
+	Sequel        *Sequel                `protobuf:"bytes,4,opt,name=sequel,proto3" json:"sequel,omitempty"`           // of point, or else of the stored point "above"; absent from nodes before release 0.8.0
+	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"`           // the leader's clock, Unix nanoseconds; 0 from nodes before release 0.8.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +239,89 @@ func (x *FindInJournalReply) GetDeleted() []uint64 {
 	return nil
 }
 
+func (x *FindInJournalReply) GetSequel() *Sequel {
+	if x != nil {
+		return x.Sequel
+	}
+	return nil
+}
+
+func (x *FindInJournalReply) GetClock() int64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
+}
+
+// Sequel is what the journal knows about the time after a point. Its times are Unix nanoseconds, and 0 if they are unknown.
+type Sequel struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Number         uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                                       // of the point
+	UnchangedUntil int64                  `protobuf:"varint,2,opt,name=unchanged_until,json=unchangedUntil,proto3" json:"unchanged_until,omitempty"` // the first write after the point arrived at this time or later
+	ChangedBy      int64                  `protobuf:"varint,3,opt,name=changed_by,json=changedBy,proto3" json:"changed_by,omitempty"`                // that write had arrived by this time
+	Next           int64                  `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                                           // the time of the first point of the journal after the requested time
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Sequel) Reset() {
+	*x = Sequel{}
+	mi := &file_journal_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sequel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sequel) ProtoMessage() {}
+
+func (x *Sequel) ProtoReflect() protoreflect.Message {
+	mi := &file_journal_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sequel.ProtoReflect.Descriptor instead.
+func (*Sequel) Descriptor() ([]byte, []int) {
+	return file_journal_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Sequel) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Sequel) GetUnchangedUntil() int64 {
+	if x != nil {
+		return x.UnchangedUntil
+	}
+	return 0
+}
+
+func (x *Sequel) GetChangedBy() int64 {
+	if x != nil {
+		return x.ChangedBy
+	}
+	return 0
+}
+
+func (x *Sequel) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 type AssemblePointReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *JournalPoint          `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`      // absent: as in FindInJournalReply
@@ -253,7 +338,7 @@ type AssemblePointReply struct {
 
 func (x *AssemblePointReply) Reset() {
 	*x = AssemblePointReply{}
-	mi := &file_journal_proto_msgTypes[3]
+	mi := &file_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +350,7 @@ func (x *AssemblePointReply) String() string {
 func (*AssemblePointReply) ProtoMessage() {}
 
 func (x *AssemblePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[3]
+	mi := &file_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +363,7 @@ func (x *AssemblePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssemblePointReply.ProtoReflect.Descriptor instead.
 func (*AssemblePointReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{3}
+	return file_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AssemblePointReply) GetPoint() *JournalPoint {
@@ -349,7 +434,7 @@ type JournalActivityRequest struct {
 
 func (x *JournalActivityRequest) Reset() {
 	*x = JournalActivityRequest{}
-	mi := &file_journal_proto_msgTypes[4]
+	mi := &file_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +446,7 @@ func (x *JournalActivityRequest) String() string {
 func (*JournalActivityRequest) ProtoMessage() {}
 
 func (x *JournalActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[4]
+	mi := &file_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +459,7 @@ func (x *JournalActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActivityRequest.ProtoReflect.Descriptor instead.
 func (*JournalActivityRequest) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{4}
+	return file_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *JournalActivityRequest) GetGroup() []byte {
@@ -414,7 +499,7 @@ type JournalActivityReply struct {
 
 func (x *JournalActivityReply) Reset() {
 	*x = JournalActivityReply{}
-	mi := &file_journal_proto_msgTypes[5]
+	mi := &file_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -426,7 +511,7 @@ func (x *JournalActivityReply) String() string {
 func (*JournalActivityReply) ProtoMessage() {}
 
 func (x *JournalActivityReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[5]
+	mi := &file_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -439,7 +524,7 @@ func (x *JournalActivityReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActivityReply.ProtoReflect.Descriptor instead.
 func (*JournalActivityReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{5}
+	return file_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JournalActivityReply) GetSteps() []*JournalStep {
@@ -459,7 +544,7 @@ type JournalStep struct {
 
 func (x *JournalStep) Reset() {
 	*x = JournalStep{}
-	mi := &file_journal_proto_msgTypes[6]
+	mi := &file_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +556,7 @@ func (x *JournalStep) String() string {
 func (*JournalStep) ProtoMessage() {}
 
 func (x *JournalStep) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[6]
+	mi := &file_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +569,7 @@ func (x *JournalStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalStep.ProtoReflect.Descriptor instead.
 func (*JournalStep) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{6}
+	return file_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JournalStep) GetClassBytes() []uint64 {
@@ -520,11 +605,19 @@ const file_journal_proto_rawDesc = "" +
 	"estimateMs\x12\x1e\n" +
 	"\n" +
 	"assembling\x18\x05 \x01(\bR\n" +
-	"assembling\"w\n" +
+	"assembling\"\xb6\x01\n" +
 	"\x12FindInJournalReply\x12+\n" +
 	"\x05point\x18\x01 \x01(\v2\x15.weir.v1.JournalPointR\x05point\x12\x1a\n" +
 	"\bunusable\x18\x02 \x01(\tR\bunusable\x12\x18\n" +
-	"\adeleted\x18\x03 \x03(\x04R\adeleted\"\x94\x02\n" +
+	"\adeleted\x18\x03 \x03(\x04R\adeleted\x12'\n" +
+	"\x06sequel\x18\x04 \x01(\v2\x0f.weir.v1.SequelR\x06sequel\x12\x14\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\"|\n" +
+	"\x06Sequel\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12'\n" +
+	"\x0funchanged_until\x18\x02 \x01(\x03R\x0eunchangedUntil\x12\x1d\n" +
+	"\n" +
+	"changed_by\x18\x03 \x01(\x03R\tchangedBy\x12\x12\n" +
+	"\x04next\x18\x04 \x01(\x03R\x04next\"\x94\x02\n" +
 	"\x12AssemblePointReply\x12+\n" +
 	"\x05point\x18\x01 \x01(\v2\x15.weir.v1.JournalPointR\x05point\x12\x18\n" +
 	"\astoring\x18\x02 \x01(\bR\astoring\x12\x12\n" +
@@ -564,33 +657,35 @@ func file_journal_proto_rawDescGZIP() []byte {
 	return file_journal_proto_rawDescData
 }
 
-var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_journal_proto_goTypes = []any{
 	(*JournalRequest)(nil),         // 0: weir.v1.JournalRequest
 	(*JournalPoint)(nil),           // 1: weir.v1.JournalPoint
 	(*FindInJournalReply)(nil),     // 2: weir.v1.FindInJournalReply
-	(*AssemblePointReply)(nil),     // 3: weir.v1.AssemblePointReply
-	(*JournalActivityRequest)(nil), // 4: weir.v1.JournalActivityRequest
-	(*JournalActivityReply)(nil),   // 5: weir.v1.JournalActivityReply
-	(*JournalStep)(nil),            // 6: weir.v1.JournalStep
-	(*PointInfo)(nil),              // 7: weir.v1.PointInfo
+	(*Sequel)(nil),                 // 3: weir.v1.Sequel
+	(*AssemblePointReply)(nil),     // 4: weir.v1.AssemblePointReply
+	(*JournalActivityRequest)(nil), // 5: weir.v1.JournalActivityRequest
+	(*JournalActivityReply)(nil),   // 6: weir.v1.JournalActivityReply
+	(*JournalStep)(nil),            // 7: weir.v1.JournalStep
+	(*PointInfo)(nil),              // 8: weir.v1.PointInfo
 }
 var file_journal_proto_depIdxs = []int32{
 	1, // 0: weir.v1.FindInJournalReply.point:type_name -> weir.v1.JournalPoint
-	1, // 1: weir.v1.AssemblePointReply.point:type_name -> weir.v1.JournalPoint
-	7, // 2: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
-	6, // 3: weir.v1.JournalActivityReply.steps:type_name -> weir.v1.JournalStep
-	0, // 4: weir.v1.Journal.FindInJournal:input_type -> weir.v1.JournalRequest
-	0, // 5: weir.v1.Journal.AssemblePoint:input_type -> weir.v1.JournalRequest
-	4, // 6: weir.v1.Journal.JournalActivity:input_type -> weir.v1.JournalActivityRequest
-	2, // 7: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
-	3, // 8: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
-	5, // 9: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 1: weir.v1.FindInJournalReply.sequel:type_name -> weir.v1.Sequel
+	1, // 2: weir.v1.AssemblePointReply.point:type_name -> weir.v1.JournalPoint
+	8, // 3: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
+	7, // 4: weir.v1.JournalActivityReply.steps:type_name -> weir.v1.JournalStep
+	0, // 5: weir.v1.Journal.FindInJournal:input_type -> weir.v1.JournalRequest
+	0, // 6: weir.v1.Journal.AssemblePoint:input_type -> weir.v1.JournalRequest
+	5, // 7: weir.v1.Journal.JournalActivity:input_type -> weir.v1.JournalActivityRequest
+	2, // 8: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
+	4, // 9: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
+	6, // 10: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_journal_proto_init() }
@@ -599,14 +694,14 @@ func file_journal_proto_init() {
 		return
 	}
 	file_provider_proto_init()
-	file_journal_proto_msgTypes[3].OneofWrappers = []any{}
+	file_journal_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_journal_proto_rawDesc), len(file_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -858,9 +858,10 @@ type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // a chain.Commit, in its canonical encoding or as a delta against the head
-	Packs         [][]byte               `protobuf:"bytes,4,rep,name=packs,proto3" json:"packs,omitempty"`   // packs that were not already uploaded with PutPack
-	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"` // the gateway's time when it sent the request, Unix nanoseconds; 0: not reported
+	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"`                             // a chain.Commit, in its canonical encoding or as a delta against the head
+	Packs         [][]byte               `protobuf:"bytes,4,rep,name=packs,proto3" json:"packs,omitempty"`                               // packs that were not already uploaded with PutPack
+	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"`                             // the gateway's time when it sent the request, Unix nanoseconds; 0: not reported
+	FirstWrite    int64                  `protobuf:"fixed64,6,opt,name=first_write,json=firstWrite,proto3" json:"first_write,omitempty"` // when the epoch's first write arrived, by the gateway's clock, Unix nanoseconds; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -926,6 +927,13 @@ func (x *CommitRequest) GetPacks() [][]byte {
 func (x *CommitRequest) GetClock() int64 {
 	if x != nil {
 		return x.Clock
+	}
+	return 0
+}
+
+func (x *CommitRequest) GetFirstWrite() int64 {
+	if x != nil {
+		return x.FirstWrite
 	}
 	return 0
 }
@@ -4311,13 +4319,14 @@ func (x *LostRange) GetLength() int64 {
 }
 
 type Contact struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
-	AgeMs         *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"` // time since the gateway's latest call; absent: no call is known
-	LagMs         *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"` // the group's replication lag at that call; absent: the gateway did not report it
-	Policy        *GroupPolicy           `protobuf:"bytes,20,opt,name=policy,proto3" json:"policy,omitempty"`                  // as of that call, without the group's ID; absent: the gateway did not report one
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	State             string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                                                       // unknown, heard, stopped, silent, moved or revoked
+	AgeMs             *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`                                   // time since the gateway's latest call; absent: no call is known
+	LagMs             *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"`                                   // the group's replication lag at that call; absent: the gateway did not report it
+	Policy            *GroupPolicy           `protobuf:"bytes,20,opt,name=policy,proto3" json:"policy,omitempty"`                                                    // as of that call, without the group's ID; absent: the gateway did not report one
+	ClockAheadSeconds int64                  `protobuf:"zigzag64,4,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"` // as in GatewayReport
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Contact) Reset() {
@@ -4376,6 +4385,13 @@ func (x *Contact) GetPolicy() *GroupPolicy {
 		return x.Policy
 	}
 	return nil
+}
+
+func (x *Contact) GetClockAheadSeconds() int64 {
+	if x != nil {
+		return x.ClockAheadSeconds
+	}
+	return 0
 }
 
 type StatusRequest struct {
@@ -4472,16 +4488,17 @@ func (x *StatusRequest) GetKnownMachines() uint64 {
 }
 
 type GatewayReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`               // empty: no group is open yet
-	LagMs         int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"` // age of the group's oldest uncommitted write
-	Moved         bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`              // the group was cut over
-	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`          // the gateway is being stopped, and this is its last call
-	More          []*GroupLag            `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`                 // the gateway's other groups that lag or were cut over
-	Complete      bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`        // groups that the report does not list have no lag and were not cut over
-	Policies      []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`        // the gateway's default policy, and the policies of groups that differ from it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Group             []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`                                                       // empty: no group is open yet
+	LagMs             int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`                                         // age of the group's oldest uncommitted write
+	Moved             bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`                                                      // the group was cut over
+	Leaving           bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`                                                  // the gateway is being stopped, and this is its last call
+	More              []*GroupLag            `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`                                                         // the gateway's other groups that lag or were cut over
+	Complete          bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`                                                // groups that the report does not list have no lag and were not cut over
+	Policies          []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`                                                // the gateway's default policy, and the policies of groups that differ from it
+	ClockAheadSeconds int64                  `protobuf:"zigzag64,7,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"` // how far the gateway's clock has been ahead of the leader's for some time; 0: they agree
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GatewayReport) Reset() {
@@ -4561,6 +4578,13 @@ func (x *GatewayReport) GetPolicies() []*GroupPolicy {
 		return x.Policies
 	}
 	return nil
+}
+
+func (x *GatewayReport) GetClockAheadSeconds() int64 {
+	if x != nil {
+		return x.ClockAheadSeconds
+	}
+	return 0
 }
 
 // GroupPolicy is the protection that a gateway expects for a group.
@@ -4723,6 +4747,7 @@ type StatusReply struct {
 	MinimumDays   uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the minimum retention of all groups; 0: none
 	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                // the feature level that all nodes support; 0: the node is older than level 11
 	Defaults      *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`                           // absent from nodes before release 0.5.0
+	Clock         int64                  `protobuf:"fixed64,12,opt,name=clock,proto3" json:"clock,omitempty"`                               // the leader's clock, Unix nanoseconds; 0: the node does not lead, or is too old
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4846,6 +4871,13 @@ func (x *StatusReply) GetDefaults() *Defaults {
 		return x.Defaults
 	}
 	return nil
+}
+
+func (x *StatusReply) GetClock() int64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
 }
 
 type JoinRequest struct {
@@ -5344,13 +5376,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x0eHavePacksReply\x12\x18\n" +
 	"\amissing\x18\x01 \x03(\rR\amissing\x12$\n" +
 	"\x05stuck\x18\x02 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12'\n" +
-	"\x0fhandover_wanted\x18\x03 \x01(\bR\x0ehandoverWanted\"}\n" +
+	"\x0fhandover_wanted\x18\x03 \x01(\bR\x0ehandoverWanted\"\x9e\x01\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\fR\x06commit\x12\x14\n" +
 	"\x05packs\x18\x04 \x03(\fR\x05packs\x12\x14\n" +
-	"\x05clock\x18\x05 \x01(\x10R\x05clock\"\xbd\x01\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\x12\x1f\n" +
+	"\vfirst_write\x18\x06 \x01(\x10R\n" +
+	"firstWrite\"\xbd\x01\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
@@ -5639,12 +5673,13 @@ const file_provider_proto_rawDesc = "" +
 	"\tLostRange\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
-	"\x06length\x18\x03 \x01(\x03R\x06length\"\x9b\x01\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\"\xcb\x01\n" +
 	"\aContact\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
 	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01\x12,\n" +
-	"\x06policy\x18\x14 \x01(\v2\x14.weir.v1.GroupPolicyR\x06policyB\t\n" +
+	"\x06policy\x18\x14 \x01(\v2\x14.weir.v1.GroupPolicyR\x06policy\x12.\n" +
+	"\x13clock_ahead_seconds\x18\x04 \x01(\x12R\x11clockAheadSecondsB\t\n" +
 	"\a_age_msB\t\n" +
 	"\a_lag_ms\"\xd7\x01\n" +
 	"\rStatusRequest\x120\n" +
@@ -5654,7 +5689,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
 	"\x05watch\x18\x06 \x01(\bR\x05watch\x12%\n" +
-	"\x0eknown_machines\x18\a \x01(\x04R\rknownMachines\"\xe1\x01\n" +
+	"\x0eknown_machines\x18\a \x01(\x04R\rknownMachines\"\x91\x02\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -5662,7 +5697,8 @@ const file_provider_proto_rawDesc = "" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12%\n" +
 	"\x04more\x18\x05 \x03(\v2\x11.weir.v1.GroupLagR\x04more\x12\x1a\n" +
 	"\bcomplete\x18\x06 \x01(\bR\bcomplete\x120\n" +
-	"\bpolicies\x18\x14 \x03(\v2\x14.weir.v1.GroupPolicyR\bpolicies\"\xaf\x01\n" +
+	"\bpolicies\x18\x14 \x03(\v2\x14.weir.v1.GroupPolicyR\bpolicies\x12.\n" +
+	"\x13clock_ahead_seconds\x18\a \x01(\x12R\x11clockAheadSeconds\"\xaf\x01\n" +
 	"\vGroupPolicy\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +
 	"\flag_limit_ms\x18\x02 \x01(\x03R\n" +
@@ -5674,7 +5710,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xbf\x03\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xd5\x03\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -5689,7 +5725,8 @@ const file_provider_proto_rawDesc = "" +
 	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\x12!\n" +
 	"\fminimum_days\x18\x14 \x01(\rR\vminimumDays\x12\x14\n" +
 	"\x05level\x18\v \x01(\rR\x05level\x12-\n" +
-	"\bdefaults\x18\x15 \x01(\v2\x11.weir.v1.DefaultsR\bdefaults\"a\n" +
+	"\bdefaults\x18\x15 \x01(\v2\x11.weir.v1.DefaultsR\bdefaults\x12\x14\n" +
+	"\x05clock\x18\f \x01(\x10R\x05clock\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -62,14 +62,9 @@ func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.C
 		}
 	}
 
-	end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, r.GetPoint())
-	if err != nil {
-		return nil, err
-	}
-
 	_, err = n.s.CreateClone(ctx, api.CloneCreate{
 		Group:    describe.UUID(r.GetPoint().GetGroup()),
-		Point:    end,
+		Point:    cluster.ExactLabel(r.GetPoint()),
 		Name:     r.GetName(),
 		Writable: true,
 		Places:   r.GetPlaces(),
@@ -93,12 +88,7 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 	}
 
 	if p := r.GetPoint(); p != nil {
-		end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, p)
-		if err != nil {
-			return err
-		}
-
-		info, err := cluster.FindPoint(ctx, n.s.cluster.Calls, p.GetGroup(), end)
+		info, err := cluster.FindPoint(ctx, n.s.cluster.Calls, p.GetGroup(), cluster.ExactLabel(p))
 		if err != nil {
 			return err
 		}

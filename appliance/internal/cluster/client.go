@@ -42,6 +42,7 @@ type Client struct {
 	identity *certs.Loaded
 	self     Reporter
 	changes  rpc.StatusWatch // used only by the polling goroutine
+	clock    clockDifference // likewise
 
 	mu struct {
 		sync.Mutex
@@ -202,9 +203,15 @@ func (c *Client) poll(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 
-	began := time.Now()
-	status, err := c.changes.Status(call, c.Calls, c.self.Request())
+	request := c.self.Request()
+	if report := request.GetGateway(); report != nil {
+		report.ClockAheadSeconds = c.clock.lastingSeconds()
+	}
+
+	began, ownClock := time.Now(), c.proc.Clock.Now()
+	status, err := c.changes.Status(call, c.Calls, request)
 	took := time.Since(began)
+	c.clock.observe(ownClock, ownClock.Add(took), status.GetClock())
 
 	var disks *rpc.DisksReply
 	if err == nil {

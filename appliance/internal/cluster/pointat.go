@@ -23,6 +23,7 @@ type TimeQuery struct {
 	Time    time.Time
 	Preview bool               // assemble nothing
 	Report  func(api.Progress) // receives the progress of an assembly; may be nil
+	Source  Source             // nil unless this process replicates the group
 }
 
 // Selected is the answer to a TimeQuery.
@@ -33,6 +34,8 @@ type Selected struct {
 	// Journal is a newer point that was not assembled, because the query is a preview or the point
 	// is unusable. It is nil otherwise.
 	Journal *api.JournalPoint
+	// Coverage says whether the selected point has all changes up to the time.
+	Coverage *api.Coverage
 }
 
 // PointAt returns the newest point of a group that is not after q.Time, whether it is stored or in
@@ -45,7 +48,8 @@ func (c *Client) PointAt(ctx context.Context, id ident.GroupID, q TimeQuery) (Se
 		journal: rpc.NewJournalClient(c.Conn),
 		id:      id,
 		q:       q,
-	}.run(ctx, c.proc.Clock.Now())
+		now:     c.proc.Clock.Now,
+	}.run(ctx)
 }
 
 // pointSelector answers one TimeQuery.
@@ -54,52 +58,65 @@ type pointSelector struct {
 	journal rpc.JournalClient
 	id      ident.GroupID
 	q       TimeQuery
+	now     func() time.Time
 }
 
-func (s pointSelector) run(ctx context.Context, now time.Time) (Selected, error) {
-	if s.q.Time.Truncate(time.Second).After(now) {
+func (s pointSelector) run(ctx context.Context) (Selected, error) {
+	if now := s.now(); s.q.Time.Truncate(time.Second).After(now) {
 		return Selected{}, api.Advise(fmt.Errorf("%w: %s is in the future: it is now %s", api.ErrInvalid, s.text(s.q.Time), s.text(now)),
 			`for another day, add the day: "yesterday 14:00"`)
 	}
 
-	nearest, found, err := s.search(ctx)
+	found, err := s.search(ctx)
 	if err != nil {
 		return Selected{}, err
 	}
-	if found.Usable() && s.q.Preview {
-		return Selected{nearest, found}, nil
+
+	journal := found.journalPoint()
+	if journal.Usable() && s.q.Preview {
+		return Selected{found.nearest, journal, s.coverage(found, found.reply.GetPoint())}, nil
 	}
 
-	if found.Usable() {
-		assembled, err := s.assemble(ctx, s.request(nearest), *found)
-		if err != nil || assembled != nil {
-			return Selected{Point: assembled}, err
+	if journal.Usable() {
+		assembled, err := s.assemble(ctx, s.request(found.nearest), *journal)
+		if err != nil {
+			return Selected{}, err
 		}
-		found = nil // the journal has lost the point meanwhile
+		if assembled != nil {
+			return Selected{Point: assembled, Coverage: s.coverage(found, assembled)}, nil
+		}
+		journal = nil // the journal has lost the point meanwhile
 	}
 
-	if s.isTooNew(nearest) {
-		return Selected{}, NoPointError(s.q.Time, time.Unix(0, nearest.GetTime()))
+	if s.isTooNew(found.nearest) {
+		return Selected{}, NoPointError(s.q.Time, found.next())
 	}
-	return Selected{nearest, found}, nil
+	return Selected{found.nearest, journal, s.coverage(found, found.nearest)}, nil
 }
 
-// search returns the nearest stored point, which retention then spares for a moment, and a better
-// point of the journal, or nil. It starts again if retention has deleted the stored point between
-// its two calls.
-func (s pointSelector) search(ctx context.Context) (*rpc.PointInfo, *api.JournalPoint, error) {
+// findings are the points around the requested time.
+type findings struct {
+	nearest *rpc.PointInfo          // the newest stored point that is not after the time, or else the oldest
+	later   *rpc.PointInfo          // the first stored point after the time, or nil
+	reply   *rpc.FindInJournalReply // nil if the leader is too old to have a journal
+}
+
+// search finds the points around the time. Retention then spares the nearest stored one for a
+// moment. search starts again if retention has deleted that point between its two calls.
+func (s pointSelector) search(ctx context.Context) (findings, error) {
 	var previous *rpc.PointInfo
 	for {
-		nearest, err := s.nearestStored(ctx)
+		found, err := s.searchStored(ctx)
 		if err != nil {
-			return nil, nil, err
+			return findings{}, err
 		}
-		found, err := s.findInJournal(ctx, nearest)
-		justDeleted := errors.Is(err, api.ErrNotFound) && nearest.GetNumber() != previous.GetNumber()
+
+		found.reply, err = s.findInJournal(ctx, found.nearest)
+		justDeleted := errors.Is(err, api.ErrNotFound) && found.nearest.GetNumber() != previous.GetNumber()
 		if !justDeleted {
-			return nearest, found, err
+			return found, err
 		}
-		previous = nearest
+		previous = found.nearest
 	}
 }
 
@@ -128,14 +145,14 @@ func NoPointError(asked, oldest time.Time) error {
 		api.Step("to keep more from now on, see", "weir snapshot retention --help"))
 }
 
-// nearestStored returns the newest readable point that is not after the time, or else the oldest
-// readable one.
-func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInfo, _ error) {
+// searchStored returns the readable stored points around the time.
+func (s pointSelector) searchStored(ctx context.Context) (findings, error) {
+	var later *rpc.PointInfo
 	var before uint64
 	for more := true; more; {
 		page, err := RecoveryPointsBefore(ctx, s.calls, s.id, before, PointsMax)
 		if err != nil {
-			return nil, apierr.FromCluster(err)
+			return findings{}, apierr.FromCluster(err)
 		}
 
 		for _, p := range page.Points {
@@ -144,9 +161,9 @@ func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInf
 				continue
 			}
 			if !s.isTooNew(p) {
-				return p, nil
+				return findings{nearest: p, later: later}, nil
 			}
-			nearest = p
+			later = p
 		}
 
 		more = page.More && len(page.Points) > 0
@@ -154,17 +171,16 @@ func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInf
 
 	switch {
 	case before == 0:
-		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
-	case nearest == nil:
-		return nil, fmt.Errorf("%w: the group has no point that can be read", api.ErrNotFound)
+		return findings{}, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
+	case later == nil:
+		return findings{}, fmt.Errorf("%w: the group has no point that can be read", api.ErrNotFound)
 	}
 
-	return nearest, nil
+	return findings{nearest: later, later: later}, nil
 }
 
-// findInJournal returns nil if the journal has no such point, or if the node is too old to have a
-// journal.
-func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo) (*api.JournalPoint, error) {
+// findInJournal returns nil if the leader is too old to have a journal.
+func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo) (*rpc.FindInJournalReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
 
@@ -172,22 +188,26 @@ func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo
 	if status.Code(err) == codes.Unimplemented {
 		return nil, nil
 	}
+	return reply, apierr.FromCluster(err)
+}
 
-	p := reply.GetPoint()
+// journalPoint returns the point of the journal that is better than the nearest stored one, or nil.
+func (f findings) journalPoint() *api.JournalPoint {
+	p := f.reply.GetPoint()
 	if p == nil {
-		return nil, apierr.FromCluster(err)
+		return nil
 	}
 
 	found := &api.JournalPoint{
 		Time:            time.Unix(0, p.GetTime()),
 		ChangedBytes:    int64(p.GetChangedBytes()),
 		EstimateSeconds: float64(p.GetEstimateMs()) / 1000,
-		Nearest:         describe.RPCPoint(nearest.GetPoint()),
-		Unusable:        reply.GetUnusable(),
+		Nearest:         describe.RPCPoint(f.nearest.GetPoint()),
+		Unusable:        f.reply.GetUnusable(),
 	}
 
-	found.Nearest.Time = time.Unix(0, nearest.GetTime())
-	return found, nil
+	found.Nearest.Time = time.Unix(0, f.nearest.GetTime())
+	return found
 }
 
 // assemble returns the point once it is stored, or nil if the journal has none any more.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -46,8 +47,52 @@ func (l *pruningLeader) AssemblePoint(context.Context, *rpc.JournalRequest, ...g
 func TestTimeSelectsAPointThatRetentionIsDeleting(t *testing.T) {
 	leader := &pruningLeader{}
 	selector := pointSelector{calls: leader, journal: leader, q: TimeQuery{Time: time.Unix(2, 0)}}
-	got, err := selector.run(t.Context(), time.Unix(3, 0))
+	selector.now = func() time.Time { return time.Unix(3, 0) }
+	got, err := selector.run(t.Context())
 	if err != nil || got.Point.GetNumber() != 2 {
 		t.Errorf("the time selects %v, %v", got.Point, err)
+	}
+}
+
+func TestCoverageIsCompleteOnlyIfThatIsKnown(t *testing.T) {
+	const second = int64(time.Second)
+	selector := pointSelector{q: TimeQuery{Time: time.Unix(5, 0)}}
+	for name, c := range map[string]struct {
+		sequel *rpc.Sequel
+		want   string
+	}{
+		"idle":             {&rpc.Sequel{Number: 2, UnchangedUntil: 6 * second, ChangedBy: 6 * second}, api.CoverageComplete},
+		"merged epochs":    {&rpc.Sequel{Number: 2, UnchangedUntil: 3 * second, ChangedBy: 3 * second}, api.CoverageMissing},
+		"clocks differ":    {&rpc.Sequel{Number: 2, UnchangedUntil: 3 * second, ChangedBy: 8 * second}, api.CoverageUnknown},
+		"older journal":    {&rpc.Sequel{Number: 2, ChangedBy: 9 * second}, api.CoverageUnknown},
+		"older leader":     {nil, api.CoverageUnknown},
+		"of another point": {&rpc.Sequel{Number: 3, UnchangedUntil: 6 * second}, api.CoverageUnknown},
+	} {
+		found := findings{nearest: pointOfSecond(2), later: pointOfSecond(9), reply: &rpc.FindInJournalReply{Sequel: c.sequel}}
+		if got := selector.coverage(found, found.nearest); got.State != c.want || got.Next.Unix() != 9 {
+			t.Errorf("%s: %+v, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyALastingDifferenceOfTheClocksIsReported(t *testing.T) {
+	own := time.Unix(1000, 0)
+	for name, c := range map[string]struct {
+		took, leader time.Duration
+		polls        int
+		want         int64
+	}{
+		"behind":    {0, 30 * time.Second, lastingPolls, -30},
+		"ahead":     {0, -3 * time.Second, lastingPolls, 3},
+		"briefly":   {0, 30 * time.Second, lastingPolls - 1, 0},
+		"slow link": {9 * time.Second, 8 * time.Second, lastingPolls, 0},
+	} {
+		var d clockDifference
+		for range c.polls {
+			d.observe(own, own.Add(c.took), own.Add(c.leader).UnixNano())
+		}
+		if got := d.lastingSeconds(); got != c.want {
+			t.Errorf("%s: %d seconds ahead, want %d", name, got, c.want)
+		}
 	}
 }

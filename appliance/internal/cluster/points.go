@@ -8,16 +8,17 @@ import (
 	"slices"
 	"strconv"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // FindPoint returns the newest point of a group that has the given name or end sequence number.
-// Among points with the same end, a locked one takes precedence.
+// Among points with the same end, a locked one takes precedence. A result of ExactLabel finds
+// only its own point.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := FindPointAndHead(ctx, calls, group, point)
 	return p, err
@@ -60,20 +61,15 @@ func NewestAt(point string) string {
 	return "0" + point
 }
 
-// ByEnd returns the digits with which FindPoint finds exactly p.
-func ByEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-	end := strconv.FormatUint(p.GetEnd(), 10)
-	first, err := FindPoint(ctx, calls, p.GetGroup(), end)
-	if err == nil && !proto.Equal(first.GetPoint(), p) {
-		end = NewestAt(end)
-	}
-	return end, err
-}
+// ExactLabel returns the text with which FindPoint finds exactly p.
+func ExactLabel(p *rpc.Point) string { return describe.RPCPoint(p).ExactLabel() }
 
 // FindPointAndHead is FindPoint, and also reports whether the point is the group's newest.
 func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (p *rpc.PointInfo, head bool, err error) {
+	if end, digest, exact := api.ParseExactLabel(point); exact {
+		return findByDigest(ctx, calls, group, end, digest)
+	}
+
 	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: group, Called: point, Paged: true})
 	if err != nil {
 		return nil, false, apierr.FromCluster(err)
@@ -94,7 +90,7 @@ func pickPoint(points []*rpc.PointInfo, point string) (p *rpc.PointInfo, head bo
 			return points[i], i == len(points)-1, nil
 		}
 	}
-	return nil, false, fmt.Errorf("%w: point %q", api.ErrNotFound, point)
+	return nil, false, pointtime.NotFound(point)
 }
 
 // pointPage is one page of a group's points, newest first.

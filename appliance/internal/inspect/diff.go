@@ -46,9 +46,7 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 		if err != nil {
 			return api.SnapshotDiff{}, err
 		}
-		if to, err = cluster.ByEnd(ctx, s.cluster.Calls, rpc.FromPoint(now)); err != nil {
-			return api.SnapshotDiff{}, err
-		}
+		to = cluster.ExactLabel(rpc.FromPoint(now))
 	}
 
 	new, err := s.groups.PointDevice(volume, to)

@@ -42,6 +42,7 @@ func Machine(f Facts) Verdict {
 	j.checkFailback()
 	j.checkServed()
 	j.checkSuspect()
+	j.checkClock()
 	j.checkPlan()
 	j.checkEvidence()
 	j.add(finding{effect: effect{recovery: api.RecoveryReady, state: api.MachineProtected}})

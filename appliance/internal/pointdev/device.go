@@ -208,6 +208,10 @@ func (d *Device) ReadOnly() bool { return true }
 // At returns the device of a volume in the point that info describes. point is the name under which
 // the user asked for it.
 func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*Device, error) {
+	if end, _, exact := api.ParseExactLabel(point); exact {
+		point = end
+	}
+
 	for _, v := range info.GetVolumes() {
 		if v.GetName() != volume && describe.UUID(v.GetVolume()) != volume {
 			continue

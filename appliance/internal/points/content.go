@@ -87,7 +87,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 	}
 
 	key := group + "/" + volume + "@" + point
-	if cluster.NewestAt(point) == point { // a name, which may have moved to another point since the last read
+	if _, _, exact := api.ParseExactLabel(point); !exact { // the label may select another point than at the last read
 		info, err := s.findPoint(ctx, group, point)
 		if err != nil {
 			return nil, err

@@ -35,12 +35,18 @@ func (s *Catalog) selectByTime(ctx context.Context, group string, q cluster.Time
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+	if own := s.groups.ByID()[id.UUID]; own != nil {
+		q.Source = own
+	}
+
 	selected, err := s.cluster.PointAt(ctx, id, q)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	out := s.describe(name, selected.Point, false, s.suspectPoints(ctx, id.UUID[:]))
 	out.Journal = selected.Journal
+	out.Coverage = selected.Coverage
 	return out, nil
 }
 

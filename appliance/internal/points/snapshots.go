@@ -364,12 +364,7 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-
-	end, err := cluster.ByEnd(ctx, s.cluster.Calls, p.GetPoint())
-	if err != nil {
-		return api.Snapshot{}, err
-	}
-	return s.Snapshot(ctx, groupName, cmp.Or(in.Name, end))
+	return s.Snapshot(ctx, groupName, cluster.ExactLabel(p.GetPoint()))
 }
 
 // rename gives a point another name, or none.

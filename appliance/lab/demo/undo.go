@@ -74,7 +74,7 @@ func (d *demo) undoDeletion(ctx context.Context) error {
 		return fmt.Errorf("%w: after the revert to point %d, the disk differs from the volume before the deletion", api.ErrDiffers, out.To.Point.End)
 	}
 
-	files, err := backend.PointFiles.PointFiles(ctx, api.DefaultGroup, fmt.Sprint(out.To.Point.End), volume, path.Dir(deletedFile), filesMax)
+	files, err := backend.PointFiles.PointFiles(ctx, api.DefaultGroup, out.To.Point.ExactLabel(), volume, path.Dir(deletedFile), filesMax)
 	if err != nil {
 		return fmt.Errorf("looking for %s: %w", deletedFile, err)
 	}

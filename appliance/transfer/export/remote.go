@@ -87,12 +87,13 @@ func copyPoint(ctx context.Context, d Client, group, point, name string, progres
 		progress(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
 	}
 
-	end := fmt.Sprint(p.Point.End) // a name could move to another point during the export
-	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
-		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
+	// A name could move to another point during the export.
+	label, err := api.LabelOf(p, func(label string) (api.Snapshot, error) { return d.Snapshot(ctx, group, label) })
+	if err != nil {
+		return err
 	}
 
-	err = run(pointSource{d, group, end, name}, v, report)
+	err = run(pointSource{d, group, label, name}, v, report)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return api.Advise(err, "if the point has lost blocks, --salvage exports the rest")
 	}

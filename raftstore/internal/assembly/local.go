@@ -25,7 +25,14 @@ func (l local) find(_ context.Context, r *rpc.JournalRequest) (*rpc.FindInJourna
 		Exclude: r.GetExclude(),
 	})
 
-	reply := &rpc.FindInJournalReply{Deleted: deleted}
+	sequel := &rpc.Sequel{
+		Number:         max(p.Number, r.GetAbove()),
+		UnchangedUntil: p.Sequel.UnchangedUntil,
+		ChangedBy:      p.Sequel.ChangedBy,
+		Next:           p.Sequel.Next,
+	}
+
+	reply := &rpc.FindInJournalReply{Deleted: deleted, Sequel: sequel}
 	if p.Number != 0 {
 		reply.Point = &rpc.JournalPoint{
 			Number:       p.Number,

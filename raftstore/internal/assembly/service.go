@@ -1,6 +1,7 @@
 package assembly
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ const searchesMax = 16
 type Selections interface {
 	// Add returns when no deletion of the point is in progress. The point may already be gone.
 	Add(group ident.GroupID, number uint64)
+	// During calls remove with a function that reports whether a point is selected. Add waits for it.
+	During(group ident.GroupID, remove func(selected func(number uint64) bool) error) error
 }
 
 // Service implements rpc.JournalServer.
@@ -46,6 +49,8 @@ type Service struct {
 	local      local
 	selections Selections
 	now        func() time.Time
+
+	inserting sync.Mutex // held from displacing an assembled point until the new one has its place
 }
 
 // New returns a new Service.
@@ -111,8 +116,9 @@ func (s *Service) nodesOf(ctx context.Context, id []byte) (group ident.GroupID, 
 
 // offer is a point that a node can assemble.
 type offer struct {
-	node  meta.Node
-	point *rpc.JournalPoint // nil if there is no offer
+	node   meta.Node
+	point  *rpc.JournalPoint // nil if there is no offer
+	sequel *rpc.Sequel       // of point, or else of the caller's stored point
 }
 
 // beats reports whether o is better than another offer: it has a later point, has begun the same
@@ -143,17 +149,32 @@ func (s *Service) search(ctx context.Context, nodes []meta.Node, r *rpc.JournalR
 		var deleted []uint64
 		for i, reply := range replies {
 			deleted = append(deleted, reply.GetDeleted()...)
-			if o := (offer{nodes[i], reply.GetPoint()}); o.beats(best) {
+			if o := (offer{node: nodes[i], point: reply.GetPoint()}); o.beats(best) {
 				best = o
 			}
 		}
 
 		if best.point == nil || !slices.Contains(deleted, best.point.GetNumber()) {
+			best.sequel = mergeSequels(max(best.point.GetNumber(), r.GetAbove()), replies)
 			return best, nil
 		}
 
 		q.Exclude = slices.Compact(slices.Sorted(slices.Values(append(deleted, q.Exclude...))))
 	}
+}
+
+// mergeSequels combines what the nodes know about the time after the point with the given number.
+func mergeSequels(number uint64, replies []*rpc.FindInJournalReply) *rpc.Sequel {
+	earlier := func(a, b int64) int64 { return cmp.Or(min(a, b), a, b) } // 0 is unknown
+	merged := &rpc.Sequel{Number: number}
+	for _, reply := range replies {
+		if known := reply.GetSequel(); known.GetNumber() == number {
+			merged.UnchangedUntil = max(merged.UnchangedUntil, known.GetUnchangedUntil())
+			merged.ChangedBy = earlier(merged.ChangedBy, known.GetChangedBy())
+			merged.Next = earlier(merged.Next, known.GetNext())
+		}
+	}
+	return merged
 }
 
 // FindInJournal implements rpc.JournalServer.
@@ -171,10 +192,12 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	}
 
 	best, err := s.search(ctx, nodes, r)
+	reply := &rpc.FindInJournalReply{Point: best.point, Sequel: best.sequel, Clock: s.now().UnixNano()}
 	if unusable := s.levels.CheckJournal(ctx); unusable != nil { // the search fails if all nodes of the group are older ones
-		return &rpc.FindInJournalReply{Point: best.point, Unusable: unusable.Error()}, nil
+		reply.Unusable = unusable.Error()
+		return reply, nil
 	}
-	return &rpc.FindInJournalReply{Point: best.point}, err
+	return reply, err
 }
 
 // selectStored keeps the caller's nearest stored point from retention for a moment. It returns
@@ -220,7 +243,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 		if err != nil || best.point == nil {
 			return &rpc.AssemblePointReply{}, err
 		}
-		if err := consensus.View(s.raft, func(st *meta.State) error { return st.PointsOf(group).CheckAssembledLimit() }); err != nil {
+		if _, err := s.displaced(group, func(uint64) bool { return false }); err != nil {
 			return nil, err
 		}
 
@@ -248,6 +271,13 @@ func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.Ass
 		return nil, err
 	}
 
+	s.inserting.Lock()
+	defer s.inserting.Unlock()
+
+	if err := s.displace(group); err != nil {
+		return nil, err
+	}
+
 	result, err := s.raft.Propose(&meta.InsertPoint{
 		Group:      group,
 		Number:     done.GetPoint().GetNumber(),
@@ -261,6 +291,7 @@ func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.Ass
 		return nil, err
 	}
 
+	s.selections.Add(group, result.Point.Number)
 	info, err := convert.FromEntry(result.Point)
 	if err != nil {
 		return nil, err
@@ -268,6 +299,23 @@ func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.Ass
 
 	info.Verified = true
 	return &rpc.AssemblePointReply{Point: done.GetPoint(), Assembled: info, Changed: !result.Repeat}, nil
+}
+
+// displaced returns the assembled points that must give way to a new one.
+func (s *Service) displaced(group ident.GroupID, selected func(number uint64) bool) ([]uint64, error) {
+	return consensus.Try(s.raft, func(st *meta.State) ([]uint64, error) { return st.Displaced(group, selected) })
+}
+
+// displace deletes those points as retention does, so that they can be assembled again.
+func (s *Service) displace(group ident.GroupID) error {
+	return s.selections.During(group, func(selected func(uint64) bool) error {
+		numbers, err := s.displaced(group, selected)
+		if err != nil || len(numbers) == 0 {
+			return err
+		}
+		_, err = s.raft.Propose(&meta.Prune{Groups: []meta.PruneGroup{{Group: group, Delete: numbers}}})
+		return err
+	})
 }
 
 // JournalActivity implements rpc.JournalServer. For each step, it takes the answer of the node that

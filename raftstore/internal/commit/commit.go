@@ -20,7 +20,7 @@ const acksRounds = 4
 
 // Commit implements rpc.ProviderServer.
 func (s *SessionService) Commit(ctx context.Context, request *rpc.CommitRequest) (*rpc.CommitReply, error) {
-	arrived := s.now().UnixNano()
+	arrived := arrival{clock: s.now().UnixNano(), monotonic: time.Now()}
 	group, err := rpc.ToGroup(request.GetGroup())
 	if err != nil {
 		return nil, err
@@ -69,9 +69,9 @@ func (s *SessionService) Commit(ctx context.Context, request *rpc.CommitRequest)
 }
 
 // commitNew makes a point of a commit that has passed CheckCommit. whole is the commit's canonical
-// encoding, and arrived is the time of the request in Unix nanoseconds.
+// encoding.
 func (s *SessionService) commitNew(
-	ctx context.Context, request *rpc.CommitRequest, commit *chain.Commit, whole []byte, arrived int64,
+	ctx context.Context, request *rpc.CommitRequest, commit *chain.Commit, whole []byte, arrived arrival,
 ) (meta.Entry, error) {
 	replicas, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) {
 		return st.ReplicasOf(commit.Group)
@@ -91,11 +91,12 @@ func (s *SessionService) commitNew(
 
 	// The gateway's clock is not trusted, so the leader corrects the time of the point.
 	began := time.Now()
-	shift := consensus.View(s.raft, func(st *meta.State) int64 {
-		return st.ShiftFor(commit.Group, commit.Time, request.GetClock(), arrived)
+	clocks := s.clocks.compare(commit.Group, request.GetClock(), arrived)
+	times := consensus.View(s.raft, func(st *meta.State) dating {
+		return clocks.date(st, commit, request.GetFirstWrite())
 	})
 
-	made, err := s.commit(ctx, request.GetTerm(), commit, whole, shift)
+	made, err := s.commit(ctx, request.GetTerm(), commit, whole, times)
 	if errors.Is(err, rpc.ErrMissing) {
 		made, err = s.findCommitted(request.GetTerm(), commit, err)
 	}
@@ -204,7 +205,7 @@ func (s *SessionService) putInline(
 
 // commit collects the acknowledgements of a commit's packs, and proposes the commit.
 func (s *SessionService) commit(
-	ctx context.Context, term uint64, decoded *chain.Commit, data []byte, shift int64,
+	ctx context.Context, term uint64, decoded *chain.Commit, data []byte, times dating,
 ) (meta.Entry, error) {
 	for round := 1; ; round++ {
 		tally, err := s.packs.collectAcks(ctx, decoded)
@@ -217,7 +218,7 @@ func (s *SessionService) commit(
 
 		acks, masks := tally.Proof()
 		cmd := meta.Commit{Group: decoded.Group, Term: term, Data: data, Acks: acks, Masks: masks}
-		result, err := s.propose(decoded, cmd, shift)
+		result, err := s.propose(decoded, cmd, times)
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
 			continue
 		}
@@ -226,12 +227,12 @@ func (s *SessionService) commit(
 }
 
 // propose proposes cmd, which holds the full encoding of c, in the shortest form that all members
-// support. shift is the correction of the commit's time, in nanoseconds.
-func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
+// support.
+func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, times dating) (meta.Result, error) {
 	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) {
 		return st.PointsOf(c.Group).Head(), st.Level()
 	})
-	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
+	shifted := meta.ShiftedCommit{Commit: cmd, Shift: times.shift}
 
 	// A delta applies only to the head from which it was made. After ErrDelta, an earlier attempt
 	// may have created the point, which the full encoding then finds.
@@ -239,14 +240,14 @@ func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) 
 		delta := &meta.DeltaCommit{ShiftedCommit: shifted}
 		delta.Data = chain.Delta(cmd.Data, []byte(head.Data))
 		if chain.IsDelta(delta.Data) {
-			if result, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) {
+			if result, err := s.raft.ProposeCommit(delta, times.first); !errors.Is(err, meta.ErrDelta) {
 				return result, err
 			}
 		}
 	}
 
-	if shift == 0 {
-		return s.raft.Propose(&cmd)
+	if times.shift == 0 {
+		return s.raft.ProposeCommit(&cmd, times.first)
 	}
-	return s.raft.Propose(&shifted)
+	return s.raft.ProposeCommit(&shifted, times.first)
 }

@@ -31,6 +31,7 @@ type SessionService struct {
 	now     func() time.Time
 	fault   fault.Hook
 	log     *slog.Logger
+	clocks  clocks
 
 	ownership groupLocks // held from checking a group's owner until the change of owner is applied
 	naming    sync.Mutex // held from choosing the name of a machine until it is applied; taken after ownership

@@ -49,3 +49,11 @@ func (s *Selections) during(now time.Time, prune func(selected pointFilter) erro
 
 // pointFilter reports whether the point of a group with a number has some property.
 type pointFilter func(group ident.GroupID, number uint64) bool
+
+// During calls remove with a function that reports whether a point of the group is selected. Add
+// waits until remove has returned.
+func (s *Selections) During(group ident.GroupID, remove func(selected func(number uint64) bool) error) error {
+	return s.during(time.Now(), func(selected pointFilter) error {
+		return remove(func(number uint64) bool { return selected(group, number) })
+	})
+}

@@ -40,6 +40,7 @@ type Service struct {
 	reports  *members.Reports
 	copies   Copies
 	contacts *contact.Tracker
+	now      func() time.Time
 
 	editions watch.Versions[describedGroup]
 	recent   watch.Recent[nodeReports]
@@ -52,8 +53,9 @@ type nodeReports struct {
 }
 
 // New returns a new Service.
-func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker) *Service {
-	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts}
+func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker,
+	now func() time.Time) *Service {
+	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts, now: now}
 }
 
 // Status implements rpc.ProviderServer.
@@ -103,6 +105,10 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		MinimumDays:   consensus.View(s.raft, (*meta.State).MinimumDays),
 		Level:         consensus.View(s.raft, (*meta.State).Level),
 		Defaults:      consensus.View(s.raft, defaultsOf),
+	}
+
+	if s.raft.Leading() {
+		r.Clock = s.now().UnixNano()
 	}
 
 	var reports []*peer.ReportReply
@@ -259,6 +265,10 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	m := &rpc.Contact{State: string(c.State)}
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
+	}
+
+	if c.Report != nil {
+		m.ClockAheadSeconds = c.Report.ClockAheadSeconds
 	}
 
 	said, reported := c.Report.Of(g.ID.UUID)

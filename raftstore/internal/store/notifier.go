@@ -72,7 +72,10 @@ func NewApplyNotifier(node string, r *PackDeleter, c Copies, log *slog.Logger) *
 func (l *ApplyNotifier) Committed(s *meta.State, index uint64, r meta.Result) {
 	l.state = s
 	if r.Commit != nil && l.following[r.Commit.Group] && !l.verifiedBeforeStart(r.Point.Point) {
-		l.entries = append(l.entries, l.entry(r.Point, r.Commit))
+		e := l.entry(r.Point, r.Commit)
+		e.UnchangedUntil = r.FirstWrite.NotBefore
+		e.ChangedBy = r.FirstWrite.NotAfter
+		l.entries = append(l.entries, e)
 	}
 
 	for _, g := range r.Changed {

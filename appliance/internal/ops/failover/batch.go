@@ -349,6 +349,7 @@ func (s *Coordinator) results(ctx context.Context, b batch) []api.Failover {
 	daemon.InParallel(len(b), func(i int) {
 		out[i] = b[i].plan
 		out[i].Journal = b[i].journal
+		out[i].Coverage = b[i].coverage
 		out[i].Suspect = api.IsSuspect(s.cluster.SuspectPoints(ctx, b[i].group.GetGroup()), out[i].Point.Time)
 		out[i].LostRanges = s.lostRanges(ctx, b[i].site, b[i].group, out[i])
 	})

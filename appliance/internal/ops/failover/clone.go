@@ -136,6 +136,7 @@ func (f *failover) choosePoint(ctx context.Context, in api.FailoverGroupsRequest
 			Report:  f.report,
 		})
 		f.point, f.journal = selected.Point, selected.Journal
+		f.coverage = selected.Coverage
 		differs := named.GetNumber() != f.point.GetNumber() || f.journal.Usable()
 		if named != nil && differs { // whoever controls the gateway can choose such a name
 			err = api.Advise(fmt.Errorf("%w: %q is a time, and also the name of point %d", api.ErrConflict, in.At, named.GetPoint().GetEnd()), "give the number of a point instead")
@@ -405,7 +406,7 @@ func describePoint(p *rpc.PointInfo) api.Point {
 func (f *failover) cloneRequest(rec *cloneRecord) api.CloneCreate {
 	return api.CloneCreate{
 		Group:   f.group.GetName(),
-		Point:   fmt.Sprint(rec.Point.End),
+		Point:   rec.Point.ExactLabel(),
 		Name:    rec.Name,
 		Volumes: slices.Collect(maps.Keys(rec.Places)),
 		Places:  rec.Places,

@@ -65,7 +65,8 @@ type failover struct {
 	point   *rpc.PointInfo // the point that an operator has chosen; nil for the newest
 	planned *cloneRecord   // the clone that this attempt has yet to create
 
-	journal *api.JournalPoint // see cluster.Selected
+	journal  *api.JournalPoint // see cluster.Selected
+	coverage *api.Coverage     // likewise
 
 	serve     bool   // a gateway is to take the group, which needs a disk for every complete volume
 	onlyClone bool   // the failover is to a chosen point, in this attempt or an earlier one

@@ -298,7 +298,7 @@ func (s *fakeSite) newest(group ident.GroupID, matches func(*rpc.PointInfo) bool
 
 func (s *fakeSite) FindPoint(_ context.Context, group ident.GroupID, name string) (*rpc.PointInfo, error) {
 	return s.newest(group, func(p *rpc.PointInfo) bool {
-		return p.Name == name || fmt.Sprint(p.Point.End) == strings.TrimPrefix(name, "0")
+		return p.Name == name || fmt.Sprint(p.Point.End) == name || cluster.ExactLabel(p.Point) == name
 	})
 }
 

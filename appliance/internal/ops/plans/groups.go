@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -199,16 +198,10 @@ func (s *Service) findPoint(ctx context.Context, m api.RunMachine) (_ *rpc.Point
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 
-	end := strconv.FormatUint(m.Point.End, 10)
-	for _, selector := range []string{end, cluster.NewestAt(end)} {
-		info, err := s.cluster.FindPoint(ctx, ident.GroupID{UUID: id}, selector)
-		if err != nil {
-			return nil, "", apierr.Wrap(err)
-		}
-		if describe.RPCPoint(info.GetPoint()).Digest == m.Point.Digest {
-			return info, selector, nil
-		}
+	selector = m.Point.ExactLabel()
+	info, err := s.cluster.FindPoint(ctx, ident.GroupID{UUID: id}, selector)
+	if err != nil {
+		return nil, "", apierr.Wrap(err)
 	}
-
-	return nil, "", fmt.Errorf("%w: point %s of group %s has been replaced by a later one with the same end", api.ErrNotFound, end, m.Group)
+	return info, selector, nil
 }

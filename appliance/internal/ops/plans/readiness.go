@@ -187,7 +187,7 @@ func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, 
 	}
 
 	for _, id := range in.Groups {
-		in.Points[id] = cluster.NewestAt(fmt.Sprint(groups[id].GetHead().GetEnd()))
+		in.Points[id] = cluster.ExactLabel(groups[id].GetHead())
 	}
 
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); errors.Is(err, target.ErrNoSpace) {

@@ -88,7 +88,9 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 		if out.Action, out.Point, out.Reason = api.ReviewStart, m.Point, m.PowerReason; m.Off {
 			out.Action = api.ReviewDefine
 		}
-		out.Journal = a.journalPoint(ctx, *m)
+		selected := a.selectedByTime(ctx, *m)
+		out.Journal = selected.Journal
+		out.Coverage = selected.Coverage
 		hardware := a.reviewPoint(ctx, *m, &out)
 		return out, hardware
 	}
@@ -96,17 +98,19 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 	return out, api.MachineDefinition{}
 }
 
-// journalPoint returns the point of the journal for which the stored point of m stands in, or nil.
-func (a *attempt) journalPoint(ctx context.Context, m api.RunMachine) *api.JournalPoint {
+// selectedByTime returns the selection that has led to the stored point of m. It is empty if no time
+// has selected that point.
+func (a *attempt) selectedByTime(ctx context.Context, m api.RunMachine) cluster.Selected {
 	id, err := rpc.ToGroup(a.groups[m.GroupID].GetGroup())
 	if err != nil || a.in.Time.IsZero() {
-		return nil
+		return cluster.Selected{}
 	}
+
 	selected, _ := a.cluster.PointAt(ctx, id, cluster.TimeQuery{Time: a.in.Time, Preview: true}) // choosePoints has reported an error
-	if selected.Journal == nil || selected.Journal.Nearest.Digest != m.Point.Digest {
-		return nil
+	if describe.RPCPoint(selected.Point.GetPoint()).Digest != m.Point.Digest {
+		return cluster.Selected{}
 	}
-	return selected.Journal
+	return selected
 }
 
 // reviewPoint adds what depends on the recovery point of m, and returns the hardware at that point.

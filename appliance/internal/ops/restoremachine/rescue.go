@@ -123,7 +123,7 @@ func (s *Service) keepNewest(ctx context.Context, m machine, out *api.MachineRes
 		return nil
 	}
 
-	_, err = s.names.NameSnapshot(ctx, m.group.Name, cluster.NewestAt(fmt.Sprint(newest.GetPoint().GetEnd())),
+	_, err = s.names.NameSnapshot(ctx, m.group.Name, cluster.ExactLabel(newest.GetPoint()),
 		api.SnapshotName{Name: out.Undo, ExpireSeconds: int64(group.SafetyLifetime.Seconds())})
 	return err
 }

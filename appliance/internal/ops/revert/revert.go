@@ -109,6 +109,7 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 
 	out.To, out.Backlog = describe.Snapshot(to.group, to.Point, false), backlog
 	out.To.Journal = to.Journal
+	out.To.Coverage = to.Coverage
 	if out.Uncommitted && x.g.Quota().Full {
 		out.Warnings = append(out.Warnings, api.Step("the group is at its quota, so nothing is replicated until you delete snapshots or raise the quota with",
 			"weir group quota "+shell.Word(x.g.Name)+" SIZE"))
@@ -155,6 +156,8 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 	if newest.Point == nil {
 		return foundPoint{g.Name, p}, err
 	}
+
+	newest.Coverage = nil // a former group does not know the writes after the volume has left it
 	return newest, nil
 }
 
@@ -189,6 +192,7 @@ func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (cluster.Se
 		Time:    in.Time,
 		Preview: in.DryRun,
 		Report:  x.report,
+		Source:  x.g,
 	})
 }
 

@@ -91,7 +91,8 @@ func resolveOwn(c *cobra.Command, d *client.Client, s string, use purpose) (Foun
 // ReportChoice says on the standard error which point a time has selected.
 func (f Found) ReportChoice(c *cobra.Command) {
 	if !f.Asked.IsZero() {
-		fmt.Fprintf(c.ErrOrStderr(), "using point %s of %s, %s\n", f.Label(), output.Time(f.Snapshot.Time), pointtime.Gap(f.Snapshot.Time, f.Asked))
+		fmt.Fprintf(c.ErrOrStderr(), "using point %s of %s, %s\n", f.Label(), pointtime.Zoned(f.Snapshot.Time),
+			pointtime.Answer(f.Snapshot.Time, f.Asked, f.Snapshot.Coverage))
 	}
 }
 
@@ -133,7 +134,7 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 		f.Snapshot, err = find(ctx, f.Group, f.Point)
 	}
 	if err == nil && f.Point == api.LatestPoint && f.Snapshot.Name != f.Point { // later requests must not see a newer point
-		f.Point, err = ExactLabel(ctx, d, f.Group, f.Snapshot)
+		f.Point, err = d.ExactLabel(ctx, f.Group, f.Snapshot)
 	}
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return f, err
@@ -182,19 +183,20 @@ func (f *Found) chooseByTime(c *cobra.Command, d *client.Client, st api.Status, 
 	}
 
 	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
-		err = fmt.Errorf("%w: point %s of %s, the last one before that time, does not contain volume %s", api.ErrNotFound, f.Label(), output.Time(f.Snapshot.Time), f.Volume)
+		err = fmt.Errorf("%w: point %s of %s, the last one before that time, does not contain volume %s", api.ErrNotFound, f.Label(), pointtime.Zoned(f.Snapshot.Time), f.Volume)
 	}
 
 	if errors.Is(err, api.ErrNotFound) && use == toRead && volume == f.Volume {
 		if p, failed := newestElsewhere(c, d, st, *f); p != nil {
 			f.Group, f.Snapshot, err = p.GroupID, *p, nil
+			f.Snapshot.Coverage = nil // a former group does not know the writes after the volume has left it
 		} else {
 			err = cmp.Or(failed, err)
 		}
 	}
 
 	if err == nil {
-		f.Point, err = ExactLabel(ctx, d, f.Group, f.Snapshot)
+		f.Point, err = d.ExactLabel(ctx, f.Group, f.Snapshot)
 	}
 	return err
 }
@@ -234,19 +236,6 @@ func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found)
 
 	newest.Journal = nil
 	return newest, nil
-}
-
-// ExactLabel returns the text under which the API finds exactly p. Points of different timelines
-// can have the same end.
-func ExactLabel(ctx context.Context, d *client.Client, group string, p api.Snapshot) (string, error) {
-	end := strconv.FormatUint(p.Point.End, 10)
-	for _, label := range []string{end, "0" + end, cmp.Or(p.Name, end)} {
-		if found, err := d.Snapshot(ctx, group, label); err != nil || found.Point == p.Point {
-			return label, err
-		}
-	}
-	return "", api.WithAdvice(fmt.Errorf("%w: the point of %s has no name, and another point also ends at %s", api.ErrConflict, output.Time(p.Time), end),
-		api.Step("choose a neighbouring point; to see the points, run", "weir snapshot list"))
 }
 
 // VolumeIn returns the volume of a point that has the given name or UUID, or nil.

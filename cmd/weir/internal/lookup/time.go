@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
@@ -47,6 +48,7 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 	})
 	if errors.Is(err, api.ErrForbidden) && !stored.Time.After(t) {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: you may not have a point assembled, so the stored point is used")
+		stored.Coverage = nil // it describes the point of the journal
 		return stored, nil
 	}
 
@@ -61,6 +63,6 @@ func storedAt(ctx context.Context, d *client.Client, group string, t time.Time) 
 		return p, err
 	}
 	return p, api.WithAdvice(fmt.Errorf("%w: that time selects the point of %s, which is not stored, but only in the journal; nothing was deleted",
-		exit.ErrUsage, output.Time(p.Journal.Time)),
+		exit.ErrUsage, pointtime.Zoned(p.Journal.Time)),
 		api.Step("to see the stored points, run", "weir snapshot list"), api.Step("to shorten the journal, see", "weir snapshot retention --help"))
 }

@@ -148,7 +148,7 @@ func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, 
 	}
 
 	for _, f := range done.Items {
-		reportChoice(c, f.Name, f.Point, f.Journal, in.Time)
+		reportChoice(c, f.Name, f.Point, f.Journal, f.Coverage, in.Time)
 	}
 
 	return done.Items, err
@@ -156,16 +156,16 @@ func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, 
 
 // reportChoice says on the standard error how far a group's point is from the time that has
 // selected it, if there is one.
-func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.JournalPoint, asked time.Time) {
+func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.JournalPoint, coverage *api.Coverage, asked time.Time) {
 	if asked.IsZero() || p.Time.IsZero() {
 		return
 	}
 	say := func(text string) { fmt.Fprintln(c.ErrOrStderr(), output.Escape(group+": "+text, "")) }
 	if journal != nil {
-		say(render.JournalNote(*journal))
+		say(render.JournalNote(*journal, coverage))
 	}
 	if !journal.Usable() {
-		say(fmt.Sprintf("using point %d of %s, %s", p.End, output.Time(p.Time), pointtime.Gap(p.Time, asked)))
+		say(fmt.Sprintf("using point %d of %s, %s", p.End, pointtime.Zoned(p.Time), pointtime.Answer(p.Time, asked, coverage)))
 	}
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -87,6 +88,19 @@ func resolveTime(c *cobra.Command, d *client.Client, in *api.PlanPoints) error {
 	return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 }
 
+// coverageOf returns the coverage of the point with which a run has started a machine, or nil if it
+// is not known.
+func coverageOf(ctx context.Context, d *client.Client, m api.RunMachine, asked time.Time) *api.Coverage {
+	if asked.IsZero() {
+		return nil
+	}
+	p, err := lookup.PreviewAt(ctx, d, m.GroupID, asked)
+	if err != nil || p.Journal.Usable() || p.Point.Digest != m.Point.Digest {
+		return nil
+	}
+	return p.Coverage
+}
+
 // followRun makes a call that executes a run, and prints the report and then the advice. It returns
 // an error unless the run succeeded. asked is the time that selects the points, or zero.
 func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[In, api.Run], in In, asked time.Time, advice func(api.Run) string) error {
@@ -102,7 +116,7 @@ func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call c
 	}
 
 	for _, m := range run.Machines {
-		reportChoice(c, m.Group, m.Point, nil, asked)
+		reportChoice(c, m.Group, m.Point, nil, coverageOf(c.Context(), d, m, asked), asked)
 	}
 
 	if err := r.Print(c, run, func(p *output.Printer) {
@@ -276,7 +290,7 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 					return err
 				}
 				for _, m := range review.Machines {
-					reportChoice(c, m.Name, m.Point, m.Journal, in.Time)
+					reportChoice(c, m.Name, m.Point, m.Journal, m.Coverage, in.Time)
 				}
 				return r.Print(c, review, func(p *output.Printer) { showReview(p, review) })
 			}

@@ -23,11 +23,12 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	}
 
 	age := fmt.Sprintf("%s ago", now.Sub(v.To.Time).Round(time.Second))
-	if !in.Time.IsZero() && v.To.Name != in.Point {
-		age += ", " + pointtime.Gap(v.To.Time, in.Time)
+	number := fmt.Sprint(v.To.Point.End)
+	if !in.Time.IsZero() && v.To.Name != in.Point && number != in.Point {
+		age += ", " + pointtime.Answer(v.To.Time, in.Time, v.To.Coverage)
 	}
 
-	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, fmt.Sprint(v.To.Point.End)), output.Time(v.To.Time), age)
+	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, number), pointtime.Zoned(v.To.Time), age)
 	for _, x := range v.Volumes {
 		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
 		if x.Deleted {
@@ -50,7 +51,7 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	}
 
 	if v.To.Journal != nil {
-		p.Line("note: %s", JournalNote(*v.To.Journal))
+		p.Line("note: %s", JournalNote(*v.To.Journal, v.To.Coverage))
 	}
 
 	for _, w := range v.Warnings {
@@ -75,11 +76,16 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 
 // JournalNote describes a point of the journal that was not assembled, in the output of a dry run
 // or for an unusable point.
-func JournalNote(j api.JournalPoint) string {
+func JournalNote(j api.JournalPoint, c *api.Coverage) string {
 	if !j.Usable() {
 		return j.Text(time.Local)
 	}
-	return "this preview shows a stored point; without --dry-run, " + j.Text(time.Local)
+
+	note := "this preview shows a stored point; without --dry-run, " + j.Text(time.Local)
+	if c != nil {
+		note += ". The point of the journal is " + pointtime.Answer(j.Time, c.Asked, c)
+	}
+	return note
 }
 
 // showBacklog prints what a revert must send before it can keep the present state, and whether the

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -30,7 +29,8 @@ type command struct {
 	only    []string
 	yes     bool
 
-	asked time.Time // the time by which findPoint has chosen the point, or zero
+	asked    time.Time     // the time by which findPoint has chosen the point, or zero
+	coverage *api.Coverage // of the point that asked selects
 }
 
 // Command returns weir restore.
@@ -89,6 +89,7 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 		return out, err
 	}
 
+	r.coverage = point.Coverage
 	in := calls.RestoreMachineIn{
 		OfMachine: calls.OfMachine{Machine: args[0]},
 		Rescue:    len(r.disks) > 0,
@@ -104,7 +105,7 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 		return out, err
 	}
 	if point.Journal != nil {
-		plan.Notes = append(plan.Notes, render.JournalNote(*point.Journal))
+		plan.Notes = append(plan.Notes, render.JournalNote(*point.Journal, point.Coverage))
 	}
 	if in.Rescue {
 		return r.rescue(c, d, in, point, plan)
@@ -121,7 +122,7 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if err != nil && !errors.As(err, new(*api.Problem)) { // the gateway has not answered
 		err = api.WithAdvice(err,
 			api.Step(fmt.Sprintf("the gateway finishes a restore that has begun to write, and the VM cannot start until then. To follow it, repeat the "+
-				"command with --at %s; to see the outcome, run", in.Body.Point), "weir events"))
+				"command with --at %s; to see the outcome, run", point.Point.ExactLabel()), "weir events"))
 	}
 
 	return out, err
@@ -143,8 +144,11 @@ func (r *command) findPoint(c *cobra.Command, d *client.Client, machine string) 
 
 	r.asked, err = lookup.Time(st, r.at)
 	if errors.Is(err, pointtime.ErrNoTime) {
-		list := api.Step("to see the machines of this gateway and their points, run", "weir snapshot list")
-		return point, api.WithAdvice(notFound, cmp.Or(api.ProblemOf(notFound).Action, list))
+		if api.ProblemOf(notFound).Action != "" { // the machine was not found
+			return point, notFound
+		}
+		return point, api.WithAdvice(notFound, "give a name, a number or a time: "+pointtime.Forms,
+			api.Step("to see the machines of this gateway and their points, run", "weir snapshot list"))
 	} else if err != nil {
 		return point, err
 	}

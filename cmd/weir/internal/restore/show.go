@@ -30,9 +30,9 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 		title = api.MachineTitle(v.Machine, v.Domain)
 	}
 
-	when := output.Time(v.Time)
+	when := pointtime.Zoned(v.Time)
 	if !r.asked.IsZero() {
-		when += ", " + pointtime.Gap(v.Time, r.asked)
+		when += ", " + pointtime.Answer(v.Time, r.asked, r.coverage)
 	}
 
 	p.Line("Machine %s will be restored to point %d of %s.", title, v.Point.End, when)

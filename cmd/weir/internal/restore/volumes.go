@@ -111,9 +111,14 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		return err
 	}
 
+	label, err := d.ExactLabel(c.Context(), g.Name, point)
+	if err != nil {
+		return err
+	}
+
 	in := api.RevertRequest{
 		Volume:        target.Volume,
-		Point:         cmp.Or(point.Name, fmt.Sprint(point.Point.End)),
+		Point:         label,
 		DiscardUnsent: r.request.NoUndo,
 		Yes:           r.yes,
 	}
@@ -138,6 +143,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 			return err
 		}
 		out.To.Journal = point.Journal
+		out.To.Coverage = point.Coverage
 		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.Now.Local(), undo) })
 	}
 

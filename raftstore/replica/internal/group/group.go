@@ -295,6 +295,11 @@ type Entry struct {
 	Time    int64  // the cluster's time of the point, Unix nanoseconds
 	Machine string // the point's machine definition
 
+	// The first write after the previous point arrived between these two times. Each is 0 if it is
+	// unknown.
+	UnchangedUntil int64
+	ChangedBy      int64
+
 	queued time.Time
 }
 

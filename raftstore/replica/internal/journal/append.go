@@ -117,7 +117,7 @@ func (j *Journal) enqueuePoint(g *group.Group, e group.Entry, base *store.Point,
 	h.tail.number = e.Number
 	h.tail.replayable = replayable
 
-	r := newRecord(e.Number, e.Time, e.Commit)
+	r := newRecord(e)
 	if h.deleted[e.Number] {
 		r.flags = flagDeleted
 	}

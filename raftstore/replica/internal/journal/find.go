@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -101,6 +102,49 @@ func (j *Journal) reach(seg *segment, records []record) (p Point, blocked int, e
 	}
 
 	return p, 0, nil
+}
+
+// Sequel is what the journal knows about the time after a point. Its times are Unix nanoseconds,
+// and 0 if they are unknown.
+type Sequel struct {
+	UnchangedUntil int64 // the first write after the point arrived at this time or later
+	ChangedBy      int64 // that write had arrived by this time
+	Next           int64 // the time of the first later point that a time after asked can select
+}
+
+// Sequel returns the Sequel of the point with the given number, which the time asked has selected.
+// The number is 0 if that time precedes all points.
+func (j *Journal) Sequel(id ident.GroupID, number uint64, asked int64) (s Sequel, _ error) {
+	segments := j.segments(id)
+	start := max(slices.Index(segments, segmentOf(segments, number+1)), 0)
+	for _, seg := range segments[start:] {
+		records, err := j.readRecords(seg)
+		if err != nil {
+			return Sequel{}, err
+		}
+
+		for i := 1; i < len(records); i++ {
+			r := &records[i]
+			if r.number == number+1 {
+				s.UnchangedUntil = r.unchangedUntil.before(r.time)
+				s.ChangedBy = cmp.Or(r.changedBy.before(r.time), r.time)
+			}
+			if r.number <= number || r.time <= asked || !r.has(flagSelectable) {
+				continue
+			}
+
+			next, _, err := j.reach(seg, records[:i+1])
+			if err != nil || next.Number != 0 {
+				s.Next = next.Time
+				return s, err
+			}
+			if r.has(flagReplayable) { // damage blocks the rest of the segment
+				break
+			}
+		}
+	}
+
+	return s, nil
 }
 
 // Step is a part of a period in which a group has changed.

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/target/crc32c"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -41,14 +42,47 @@ type record struct {
 	length  uint32 // of those frames
 	flags   uint8
 	changed [classify.NumClasses]uint32 // in units of classUnit
+
+	// The first write after the previous point arrived between these two moments.
+	unchangedUntil lead
+	changedBy      lead
+}
+
+// lead is a moment before the time of a record: 1 plus the distance in milliseconds. The zero value
+// means that the moment is unknown.
+type lead uint32
+
+// leadOf returns the lead of a moment before at. The moment is rounded down to whole milliseconds
+// of distance, and is unknown if it is 0 or too far back.
+func leadOf(moment, at int64) lead {
+	distance := (max(at-moment, 0) + int64(time.Millisecond) - 1) / int64(time.Millisecond)
+	if moment <= 0 || distance >= math.MaxUint32 {
+		return 0
+	}
+	return lead(distance + 1)
+}
+
+// before returns the moment in Unix nanoseconds, or 0 if it is unknown.
+func (l lead) before(at int64) int64 {
+	if l == 0 {
+		return 0
+	}
+	return at - int64(l-1)*int64(time.Millisecond)
 }
 
 // newRecord returns the record of a commit, without the place of its frames.
-func newRecord(number uint64, time int64, c *chain.Commit) record {
-	r := record{number: number, time: time, flags: flagSelectable}
+func newRecord(e group.Entry) record {
+	r := record{
+		number:         e.Number,
+		time:           e.Time,
+		flags:          flagSelectable,
+		unchangedUntil: leadOf(e.UnchangedUntil, e.Time),
+		changedBy:      leadOf(e.ChangedBy, e.Time),
+	}
+
 	var changed [classify.NumClasses]uint64
-	for i := range c.Volumes {
-		v := &c.Volumes[i]
+	for i := range e.Commit.Volumes {
+		v := &e.Commit.Volumes[i]
 		if v.Partial || v.Volume.IsStaging() {
 			r.flags = 0
 		}
@@ -85,7 +119,8 @@ func (r *record) encode() []byte {
 	for _, units := range r.changed {
 		b = binary.LittleEndian.AppendUint32(b, units)
 	}
-	b = b[:recordBytes-4]
+	b = binary.LittleEndian.AppendUint32(b, uint32(r.unchangedUntil))
+	b = binary.LittleEndian.AppendUint32(b, uint32(r.changedBy))
 	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
@@ -102,6 +137,9 @@ func decodeRecord(b []byte, number uint64) record {
 		number: binary.LittleEndian.Uint64(b[8:]),
 		time:   int64(binary.LittleEndian.Uint64(b[16:])),
 		offset: int64(binary.LittleEndian.Uint64(b[24:])),
+
+		unchangedUntil: lead(binary.LittleEndian.Uint32(b[52:])),
+		changedBy:      lead(binary.LittleEndian.Uint32(b[56:])),
 	}
 
 	for class := range r.changed {

@@ -92,3 +92,21 @@ func FuzzFrames(f *testing.F) {
 		}
 	})
 }
+
+// The fixture is a record whose first write came between 2.5 and 0.5 seconds before its point.
+func TestRecordWithAFirstWrite(t *testing.T) {
+	const at = 1799060400e9
+	fixture, err := os.ReadFile("testdata/0.8.0.record")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	want := record{number: 17, time: at, unchangedUntil: leadOf(at-2499.5e6, at), changedBy: leadOf(at-500e6, at)}
+	got := decodeRecord(fixture, 17)
+	if got != want || !bytes.Equal(want.encode(), fixture) {
+		t.Errorf("the record is %+v, want %+v", got, want)
+	}
+	if got.unchangedUntil.before(at) != at-2500e6 || leadOf(0, at) != 0 || leadOf(1, at) != 0 {
+		t.Errorf("nothing changed until %d; a moment that is unknown or too old must stay unknown", got.unchangedUntil.before(at))
+	}
+}

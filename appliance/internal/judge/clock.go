@@ -1,0 +1,29 @@
+package judge
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// checkClock reports a lasting difference between the clocks of the group's gateway and the
+// cluster's leader. Weir cannot know which of them is right.
+func (j *judgement) checkClock() {
+	ahead := time.Duration(j.Cluster.GetContact().GetClockAheadSeconds()) * time.Second
+	if ahead == 0 || j.Group.GatewayMissed() {
+		return
+	}
+
+	direction := "ahead of"
+	if ahead < 0 {
+		direction = "behind"
+	}
+
+	j.add(finding{
+		effect: effect{severity: api.SeverityNotice},
+		text: fmt.Sprintf("the clock of gateway %s is %s %s the cluster's; its recovery points get the cluster's time",
+			j.Cluster.GetGatewayName(), ahead.Abs(), direction),
+		action: api.Step("synchronise the clocks; to find the wrong one, run at the gateway and at each node", "timedatectl"),
+	})
+}
