@@ -271,4 +271,8 @@ func (f *fakeCopies) JournalActivity(_ ident.GroupID, _ int64, _ time.Duration, 
 	return make([]replica.JournalStep, count), nil
 }
 
+func (f *fakeCopies) TrimJournal(ident.GroupID, replica.JournalTrim) (replica.JournalPart, error) {
+	return replica.JournalPart{}, nil
+}
+
 func (f *fakeCopies) JournalUsage(ident.GroupID) replica.JournalUsage { return replica.JournalUsage{} }

@@ -37,8 +37,10 @@ func (m *SetRetention) apply(s *State, _ uint64) Result {
 
 func (m *DeletePoints) apply(s *State, _ uint64) Result { return m.delete(s, false) }
 
-// delete is atomic: if any point cannot be deleted, none is. force overrides the minimum retention.
-func (m *DeletePoints) delete(s *State, force bool) Result {
+// Check returns the error with which the command would be refused, or nil.
+func (m *DeletePoints) Check(s *State) error { return m.check(s, false).Err }
+
+func (m *DeletePoints) check(s *State, force bool) Result {
 	for _, p := range m.Points {
 		e, err := s.Find(p)
 		if err != nil {
@@ -55,6 +57,15 @@ func (m *DeletePoints) delete(s *State, force bool) Result {
 		if pin, ok := s.Pins.of(p); ok {
 			return refuse(rpc.ErrInUse, "point %s is kept by %s of %s", p, pin.Note, pin.Owner)
 		}
+	}
+
+	return Result{}
+}
+
+// delete is atomic: if any point cannot be deleted, none is. force overrides the minimum retention.
+func (m *DeletePoints) delete(s *State, force bool) Result {
+	if refused := m.check(s, force); refused.Err != nil {
+		return refused
 	}
 
 	s.metadataVersion++

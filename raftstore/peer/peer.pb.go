@@ -750,15 +750,16 @@ type GroupReport struct {
 	Pinned        []uint64               `protobuf:"varint,3,rep,packed,name=pinned,proto3" json:"pinned,omitempty"` // numbers of the points that the node's standby disks hold, or that the node needs to catch up
 	Held          uint64                 `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`            // bytes of store packs that the group's points occupy on the node; 0: not known yet
 	Gaps          []*Gap                 `protobuf:"bytes,5,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`                                  // retained points that wait to be ingested while the node copies from other replicas or keeps failing
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`                                     // why ingestion keeps failing
-	Stuck         []byte                 `protobuf:"bytes,8,opt,name=stuck,proto3" json:"stuck,omitempty"`                                     // an encoded Stuck that describes this node alone; empty: it is not stuck
-	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`           // how long the next point has waited to be ingested
-	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                                // points in which the last scrub could not repair a range, as ranges of point ends, not point numbers
-	Lost          [][]byte               `protobuf:"bytes,11,rep,name=lost,proto3" json:"lost,omitempty"`                                      // the first lost ranges of the newest verified point, each an encoded LostRange
-	Stalled       []byte                 `protobuf:"bytes,12,opt,name=stalled,proto3" json:"stalled,omitempty"`                                // like stuck, if ingestion keeps failing for another reason than damage
-	JournalSince  int64                  `protobuf:"varint,13,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"` // time of the oldest point in the node's journal, Unix nanoseconds; 0: there is none
-	JournalBytes  uint64                 `protobuf:"varint,14,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"`
+	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`                                    // retained points that wait to be ingested while the node copies from other replicas or keeps failing
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`                                       // why ingestion keeps failing
+	Stuck         []byte                 `protobuf:"bytes,8,opt,name=stuck,proto3" json:"stuck,omitempty"`                                       // an encoded Stuck that describes this node alone; empty: it is not stuck
+	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`             // how long the next point has waited to be ingested
+	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                                  // points in which the last scrub could not repair a range, as ranges of point ends, not point numbers
+	Lost          [][]byte               `protobuf:"bytes,11,rep,name=lost,proto3" json:"lost,omitempty"`                                        // the first lost ranges of the newest verified point, each an encoded LostRange
+	Stalled       []byte                 `protobuf:"bytes,12,opt,name=stalled,proto3" json:"stalled,omitempty"`                                  // like stuck, if ingestion keeps failing for another reason than damage
+	JournalSince  int64                  `protobuf:"varint,13,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"`   // time of the oldest point in the node's journal, Unix nanoseconds; 0: there is none
+	JournalBytes  uint64                 `protobuf:"varint,14,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"`   // includes the points that only the journal keeps
+	JournalLosses [][]byte               `protobuf:"bytes,20,rep,name=journal_losses,json=journalLosses,proto3" json:"journal_losses,omitempty"` // each is an encoded JournalLoss
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -889,6 +890,13 @@ func (x *GroupReport) GetJournalBytes() uint64 {
 		return x.JournalBytes
 	}
 	return 0
+}
+
+func (x *GroupReport) GetJournalLosses() [][]byte {
+	if x != nil {
+		return x.JournalLosses
+	}
+	return nil
 }
 
 // Gap is a range of point numbers, from first to last inclusive. The node lacks the retained points in it, but has a later point.
@@ -1378,7 +1386,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04full\x18( \x01(\bR\x04full\x12!\n" +
 	"\fbucket_error\x18) \x01(\tR\vbucketError\x12#\n" +
 	"\rbucket_advice\x18* \x01(\tR\fbucketAdviceB\x0e\n" +
-	"\f_listened_ms\"\x90\x03\n" +
+	"\f_listened_ms\"\xb7\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\x04R\bverified\x12\x16\n" +
@@ -1395,7 +1403,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x04lost\x18\v \x03(\fR\x04lost\x12\x18\n" +
 	"\astalled\x18\f \x01(\fR\astalled\x12#\n" +
 	"\rjournal_since\x18\r \x01(\x03R\fjournalSince\x12#\n" +
-	"\rjournal_bytes\x18\x0e \x01(\x04R\fjournalBytes\"/\n" +
+	"\rjournal_bytes\x18\x0e \x01(\x04R\fjournalBytes\x12%\n" +
+	"\x0ejournal_losses\x18\x14 \x03(\fR\rjournalLosses\"/\n" +
 	"\x03Gap\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\"a\n" +

@@ -15,6 +15,8 @@ type (
 	JournalPolicy    = journal.Policy
 	JournalQuery     = journal.Query
 	JournalUsage     = journal.Usage
+	JournalTrim      = journal.Trim
+	JournalPart      = journal.Part
 	JournalStep      = journal.Step
 	Assembled        = ingest.Assembled
 	AssemblyProgress = ingest.Progress
@@ -26,7 +28,7 @@ var (
 	ErrJournalDamaged = journal.ErrDamaged
 )
 
-// The speed of an assembly on one core, for estimates. docs/benchmarks.md has the measurement.
+// The speed of an assembly on one core, for estimates.
 const (
 	assemblyBytesPerSecond = 100 << 20
 	assemblyPerCommit      = time.Millisecond
@@ -69,6 +71,15 @@ func (s *Set) JournalActivity(id ident.GroupID, from int64, step time.Duration, 
 
 // JournalUsage returns the reach and the size of a group's journal. It does not read the disk.
 func (s *Set) JournalUsage(id ident.GroupID) JournalUsage { return s.journal.Usage(id) }
+
+// TrimJournal removes the parts of a group's journal that t selects, and describes them.
+func (s *Set) TrimJournal(id ident.GroupID, t JournalTrim) (part JournalPart, err error) {
+	err = s.store.WhileOpen(func() error {
+		part = s.journal.Trim(id, t)
+		return nil
+	})
+	return part, err
+}
 
 // Delete is Forget for points that were deleted by request, and not by retention. They cannot be
 // assembled again.

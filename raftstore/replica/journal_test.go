@@ -413,7 +413,7 @@ func TestJournalYieldsSpace(t *testing.T) {
 	all := j.src.points
 	j.journal.Flush()
 	shortAbove.Store(j.JournalUsage(j.src.group).Bytes - 1)
-	j.journal.FreeSpace()
+	j.journal.FreeSpace(time.Now())
 
 	if j.find(all[1]) != nil || j.find(all[3]) != all[3] {
 		t.Error("the journal has not given up exactly its oldest hour")

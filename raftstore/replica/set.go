@@ -87,7 +87,12 @@ func newSet(opt Options) *Set {
 	s.deleter = gc.NewDeleter(s.store, opt.forGC())
 	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter)
 	s.counter = newCounter(s.store, s.groups, s.bucket)
-	s.journal = journal.New(s.store, s.groups, journal.Options{Policy: opt.Journal, QueueBytes: opt.journalBytes})
+	s.journal = journal.New(s.store, s.groups, journal.Options{
+		Policy:     opt.Journal,
+		QueueBytes: opt.journalBytes,
+		BlockBytes: s.counter.blockBytes,
+	})
+
 	ingestion := opt.forIngest(s.compactor.Postpone)
 	s.backfiller = ingest.NewBackfiller(s.store, s.groups, s.journal, ingestion)
 	forgetter := gc.NewForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown, s.backfiller.SignalGaps)
@@ -143,6 +148,7 @@ func (s *Set) load() error {
 func (s *Set) start(opt *Options) {
 	s.workers.Start(&s.wg)
 	s.wg.Go(s.journal.Run)
+	s.wg.Go(s.journal.RunMeasure)
 	s.wg.Go(s.backfiller.Run)
 	s.wg.Go(s.compactor.Run)
 	s.wg.Go(s.counter.run)

@@ -105,6 +105,7 @@ var Methods = map[string]Method{
 	"Journal/FindInJournal":   {everybody, mayPreview(theGroup), Never},
 	"Journal/JournalActivity": {everybody, mayPreview(theGroup), Never},
 	"Journal/AssemblePoint":   {everybody, mayPreview(theGroup), WhenChanged},
+	"Journal/TrimJournal":     {everybody, owns(theGroup), AtLeader},
 
 	"Points/AddPin":    {everybody, hasOwned(thePin), AtLeader},
 	"Points/RemovePin": {everybody, mayUnpin, AtLeader},

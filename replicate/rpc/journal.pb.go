@@ -501,6 +501,168 @@ func (x *JournalStep) GetCovered() bool {
 	return false
 }
 
+// TrimJournalRequest selects the parts of the journal that match any of its criteria.
+type TrimJournalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	BegunBefore   int64                  `protobuf:"varint,3,opt,name=begun_before,json=begunBefore,proto3" json:"begun_before,omitempty"`       // the parts that begin before this time, Unix nanoseconds; only a dry run may give a recent one
+	Unretained    bool                   `protobuf:"varint,4,opt,name=unretained,proto3" json:"unretained,omitempty"`                            // the parts that begin at a point which only the journal keeps; not for gateways
+	Deleted       []uint64               `protobuf:"varint,5,rep,packed,name=deleted,proto3" json:"deleted,omitempty"`                           // in a dry run: the parts that the caller would remove by deleting the points with these numbers
+	KeepSeconds   *uint32                `protobuf:"varint,6,opt,name=keep_seconds,json=keepSeconds,proto3,oneof" json:"keep_seconds,omitempty"` // in a dry run: the parts that a rule with a journal of this length would remove
+	Through       uint64                 `protobuf:"varint,7,opt,name=through,proto3" json:"through,omitempty"`                                  // in a forwarded call: a part stays if it has a point with a higher number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimJournalRequest) Reset() {
+	*x = TrimJournalRequest{}
+	mi := &file_journal_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimJournalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimJournalRequest) ProtoMessage() {}
+
+func (x *TrimJournalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_journal_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimJournalRequest.ProtoReflect.Descriptor instead.
+func (*TrimJournalRequest) Descriptor() ([]byte, []int) {
+	return file_journal_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *TrimJournalRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *TrimJournalRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *TrimJournalRequest) GetBegunBefore() int64 {
+	if x != nil {
+		return x.BegunBefore
+	}
+	return 0
+}
+
+func (x *TrimJournalRequest) GetUnretained() bool {
+	if x != nil {
+		return x.Unretained
+	}
+	return false
+}
+
+func (x *TrimJournalRequest) GetDeleted() []uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return nil
+}
+
+func (x *TrimJournalRequest) GetKeepSeconds() uint32 {
+	if x != nil && x.KeepSeconds != nil {
+		return *x.KeepSeconds
+	}
+	return 0
+}
+
+func (x *TrimJournalRequest) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+// TrimJournalReply describes the selected parts.
+type TrimJournalReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          int64                  `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`           // time of their first point, Unix nanoseconds; 0: there is none
+	Until         int64                  `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`         // time of their last point
+	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`         // at the node that has the most; includes the points that only the journal keeps
+	Protected     bool                   `protobuf:"varint,4,opt,name=protected,proto3" json:"protected,omitempty"` // the minimum retention has kept a further part
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimJournalReply) Reset() {
+	*x = TrimJournalReply{}
+	mi := &file_journal_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimJournalReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimJournalReply) ProtoMessage() {}
+
+func (x *TrimJournalReply) ProtoReflect() protoreflect.Message {
+	mi := &file_journal_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimJournalReply.ProtoReflect.Descriptor instead.
+func (*TrimJournalReply) Descriptor() ([]byte, []int) {
+	return file_journal_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TrimJournalReply) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *TrimJournalReply) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *TrimJournalReply) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *TrimJournalReply) GetProtected() bool {
+	if x != nil {
+		return x.Protected
+	}
+	return false
+}
+
 var File_journal_proto protoreflect.FileDescriptor
 
 const file_journal_proto_rawDesc = "" +
@@ -546,11 +708,28 @@ const file_journal_proto_rawDesc = "" +
 	"\vJournalStep\x12\x1f\n" +
 	"\vclass_bytes\x18\x01 \x03(\x04R\n" +
 	"classBytes\x12\x18\n" +
-	"\acovered\x18\x02 \x01(\bR\acovered2\xea\x01\n" +
+	"\acovered\x18\x02 \x01(\bR\acovered\"\xf3\x01\n" +
+	"\x12TrimJournalRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12!\n" +
+	"\fbegun_before\x18\x03 \x01(\x03R\vbegunBefore\x12\x1e\n" +
+	"\n" +
+	"unretained\x18\x04 \x01(\bR\n" +
+	"unretained\x12\x18\n" +
+	"\adeleted\x18\x05 \x03(\x04R\adeleted\x12&\n" +
+	"\fkeep_seconds\x18\x06 \x01(\rH\x00R\vkeepSeconds\x88\x01\x01\x12\x18\n" +
+	"\athrough\x18\a \x01(\x04R\athroughB\x0f\n" +
+	"\r_keep_seconds\"p\n" +
+	"\x10TrimJournalReply\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x1c\n" +
+	"\tprotected\x18\x04 \x01(\bR\tprotected2\xb1\x02\n" +
 	"\aJournal\x12E\n" +
 	"\rFindInJournal\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.FindInJournalReply\x12E\n" +
 	"\rAssemblePoint\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.AssemblePointReply\x12Q\n" +
-	"\x0fJournalActivity\x12\x1f.weir.v1.JournalActivityRequest\x1a\x1d.weir.v1.JournalActivityReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\x0fJournalActivity\x12\x1f.weir.v1.JournalActivityRequest\x1a\x1d.weir.v1.JournalActivityReply\x12E\n" +
+	"\vTrimJournal\x12\x1b.weir.v1.TrimJournalRequest\x1a\x19.weir.v1.TrimJournalReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_journal_proto_rawDescOnce sync.Once
@@ -564,7 +743,7 @@ func file_journal_proto_rawDescGZIP() []byte {
 	return file_journal_proto_rawDescData
 }
 
-var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_journal_proto_goTypes = []any{
 	(*JournalRequest)(nil),         // 0: weir.v1.JournalRequest
 	(*JournalPoint)(nil),           // 1: weir.v1.JournalPoint
@@ -573,21 +752,25 @@ var file_journal_proto_goTypes = []any{
 	(*JournalActivityRequest)(nil), // 4: weir.v1.JournalActivityRequest
 	(*JournalActivityReply)(nil),   // 5: weir.v1.JournalActivityReply
 	(*JournalStep)(nil),            // 6: weir.v1.JournalStep
-	(*PointInfo)(nil),              // 7: weir.v1.PointInfo
+	(*TrimJournalRequest)(nil),     // 7: weir.v1.TrimJournalRequest
+	(*TrimJournalReply)(nil),       // 8: weir.v1.TrimJournalReply
+	(*PointInfo)(nil),              // 9: weir.v1.PointInfo
 }
 var file_journal_proto_depIdxs = []int32{
 	1, // 0: weir.v1.FindInJournalReply.point:type_name -> weir.v1.JournalPoint
 	1, // 1: weir.v1.AssemblePointReply.point:type_name -> weir.v1.JournalPoint
-	7, // 2: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
+	9, // 2: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
 	6, // 3: weir.v1.JournalActivityReply.steps:type_name -> weir.v1.JournalStep
 	0, // 4: weir.v1.Journal.FindInJournal:input_type -> weir.v1.JournalRequest
 	0, // 5: weir.v1.Journal.AssemblePoint:input_type -> weir.v1.JournalRequest
 	4, // 6: weir.v1.Journal.JournalActivity:input_type -> weir.v1.JournalActivityRequest
-	2, // 7: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
-	3, // 8: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
-	5, // 9: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
+	7, // 7: weir.v1.Journal.TrimJournal:input_type -> weir.v1.TrimJournalRequest
+	2, // 8: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
+	3, // 9: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
+	5, // 10: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
+	8, // 11: weir.v1.Journal.TrimJournal:output_type -> weir.v1.TrimJournalReply
+	8, // [8:12] is the sub-list for method output_type
+	4, // [4:8] is the sub-list for method input_type
 	4, // [4:4] is the sub-list for extension type_name
 	4, // [4:4] is the sub-list for extension extendee
 	0, // [0:4] is the sub-list for field type_name
@@ -600,13 +783,14 @@ func file_journal_proto_init() {
 	}
 	file_provider_proto_init()
 	file_journal_proto_msgTypes[3].OneofWrappers = []any{}
+	file_journal_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_journal_proto_rawDesc), len(file_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

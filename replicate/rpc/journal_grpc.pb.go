@@ -25,6 +25,7 @@ const (
 	Journal_FindInJournal_FullMethodName   = "/weir.v1.Journal/FindInJournal"
 	Journal_AssemblePoint_FullMethodName   = "/weir.v1.Journal/AssemblePoint"
 	Journal_JournalActivity_FullMethodName = "/weir.v1.Journal/JournalActivity"
+	Journal_TrimJournal_FullMethodName     = "/weir.v1.Journal/TrimJournal"
 )
 
 // JournalClient is the client API for Journal service.
@@ -41,6 +42,9 @@ type JournalClient interface {
 	AssemblePoint(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (*AssemblePointReply, error)
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(ctx context.Context, in *JournalActivityRequest, opts ...grpc.CallOption) (*JournalActivityReply, error)
+	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
+	// node that stores the group does not answer, except in a dry run without begun_before. Nodes before release 0.8.0 keep their journals.
+	TrimJournal(ctx context.Context, in *TrimJournalRequest, opts ...grpc.CallOption) (*TrimJournalReply, error)
 }
 
 type journalClient struct {
@@ -81,6 +85,16 @@ func (c *journalClient) JournalActivity(ctx context.Context, in *JournalActivity
 	return out, nil
 }
 
+func (c *journalClient) TrimJournal(ctx context.Context, in *TrimJournalRequest, opts ...grpc.CallOption) (*TrimJournalReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrimJournalReply)
+	err := c.cc.Invoke(ctx, Journal_TrimJournal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // JournalServer is the server API for Journal service.
 // All implementations must embed UnimplementedJournalServer
 // for forward compatibility.
@@ -95,6 +109,9 @@ type JournalServer interface {
 	AssemblePoint(context.Context, *JournalRequest) (*AssemblePointReply, error)
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(context.Context, *JournalActivityRequest) (*JournalActivityReply, error)
+	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
+	// node that stores the group does not answer, except in a dry run without begun_before. Nodes before release 0.8.0 keep their journals.
+	TrimJournal(context.Context, *TrimJournalRequest) (*TrimJournalReply, error)
 	mustEmbedUnimplementedJournalServer()
 }
 
@@ -113,6 +130,9 @@ func (UnimplementedJournalServer) AssemblePoint(context.Context, *JournalRequest
 }
 func (UnimplementedJournalServer) JournalActivity(context.Context, *JournalActivityRequest) (*JournalActivityReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method JournalActivity not implemented")
+}
+func (UnimplementedJournalServer) TrimJournal(context.Context, *TrimJournalRequest) (*TrimJournalReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method TrimJournal not implemented")
 }
 func (UnimplementedJournalServer) mustEmbedUnimplementedJournalServer() {}
 func (UnimplementedJournalServer) testEmbeddedByValue()                 {}
@@ -189,6 +209,24 @@ func _Journal_JournalActivity_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Journal_TrimJournal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrimJournalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JournalServer).TrimJournal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Journal_TrimJournal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JournalServer).TrimJournal(ctx, req.(*TrimJournalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Journal_ServiceDesc is the grpc.ServiceDesc for Journal service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -207,6 +245,10 @@ var Journal_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JournalActivity",
 			Handler:    _Journal_JournalActivity_Handler,
+		},
+		{
+			MethodName: "TrimJournal",
+			Handler:    _Journal_TrimJournal_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

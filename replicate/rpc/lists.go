@@ -46,6 +46,10 @@ var listLimits = map[string]int{
 	// One run of points that were deleted by request, without a kept point between them.
 	"FindInJournalReply.deleted": 1 << 19,
 
+	// One for each cause, of each node that stores the group.
+	"Kept.journal_losses":        8 * listedNodes,
+	"GroupReport.journal_losses": 8,
+
 	// Parts of a record, whose size in bytes is limited.
 	"MachineRecord.former":    listedInRecord,
 	"MachineRecord.sightings": listedInRecord,

@@ -3838,8 +3838,9 @@ type Kept struct {
 	MinimumDays   uint32                 `protobuf:"varint,7,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"`     // the cluster's minimum retention
 	Refused       *RefusedDeletion       `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`                                 // the latest one; absent a day after it
 	JournalSince  int64                  `protobuf:"varint,32,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"` // time of the oldest point in any node's journal, Unix nanoseconds; 0: there is none
-	JournalBytes  uint64                 `protobuf:"varint,33,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"` // size of the largest of those journals
-	DefaultRule   bool                   `protobuf:"varint,31,opt,name=default_rule,json=defaultRule,proto3" json:"default_rule,omitempty"`    // the rule changes with the cluster's default
+	JournalBytes  uint64                 `protobuf:"varint,33,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"` // size of the largest of those journals, with the points that only it keeps
+	JournalLosses []*JournalLoss         `protobuf:"bytes,40,rep,name=journal_losses,json=journalLosses,proto3" json:"journal_losses,omitempty"`
+	DefaultRule   bool                   `protobuf:"varint,31,opt,name=default_rule,json=defaultRule,proto3" json:"default_rule,omitempty"` // the rule changes with the cluster's default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3951,9 +3952,101 @@ func (x *Kept) GetJournalBytes() uint64 {
 	return 0
 }
 
+func (x *Kept) GetJournalLosses() []*JournalLoss {
+	if x != nil {
+		return x.JournalLosses
+	}
+	return nil
+}
+
 func (x *Kept) GetDefaultRule() bool {
 	if x != nil {
 		return x.DefaultRule
+	}
+	return false
+}
+
+// JournalLoss sums up the parts of a group's journal that one node has removed early for one cause.
+type JournalLoss struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`          // space, quota, damage, deletion, thinning or expired_volume
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`           // of the latest removal, Unix nanoseconds
+	From          int64                  `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`           // time of the first removed point; 0: unknown
+	Until         int64                  `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`         // time of the last removed point; 0: unknown
+	Elsewhere     bool                   `protobuf:"varint,6,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"` // another node still has these parts
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalLoss) Reset() {
+	*x = JournalLoss{}
+	mi := &file_provider_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalLoss) ProtoMessage() {}
+
+func (x *JournalLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalLoss.ProtoReflect.Descriptor instead.
+func (*JournalLoss) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *JournalLoss) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *JournalLoss) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *JournalLoss) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *JournalLoss) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *JournalLoss) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *JournalLoss) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
 	}
 	return false
 }
@@ -3970,7 +4063,7 @@ type RefusedDeletion struct {
 
 func (x *RefusedDeletion) Reset() {
 	*x = RefusedDeletion{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4075,7 @@ func (x *RefusedDeletion) String() string {
 func (*RefusedDeletion) ProtoMessage() {}
 
 func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4088,7 @@ func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDeletion.ProtoReflect.Descriptor instead.
 func (*RefusedDeletion) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RefusedDeletion) GetGateway() string {
@@ -4053,7 +4146,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4065,7 +4158,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4078,7 +4171,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -4261,7 +4354,7 @@ type LostRange struct {
 
 func (x *LostRange) Reset() {
 	*x = LostRange{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4366,7 @@ func (x *LostRange) String() string {
 func (*LostRange) ProtoMessage() {}
 
 func (x *LostRange) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4379,7 @@ func (x *LostRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
 func (*LostRange) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LostRange) GetVolume() []byte {
@@ -4322,7 +4415,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4427,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4440,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Contact) GetState() string {
@@ -4394,7 +4487,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4499,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4512,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -4486,7 +4579,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4498,7 +4591,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4511,7 +4604,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -4578,7 +4671,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4683,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4696,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4659,7 +4752,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4764,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4777,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4729,7 +4822,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +4834,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +4847,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4860,7 +4953,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4872,7 +4965,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4885,7 +4978,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4925,7 +5018,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4937,7 +5030,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4950,7 +5043,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{62}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4970,7 +5063,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4982,7 +5075,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5088,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{63}
+	return file_provider_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -5020,7 +5113,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5125,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5138,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{64}
+	return file_provider_proto_rawDescGZIP(), []int{65}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -5058,7 +5151,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5163,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5176,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{65}
+	return file_provider_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -5103,7 +5196,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5208,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5221,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{66}
+	return file_provider_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -5157,7 +5250,7 @@ type Defaults struct {
 
 func (x *Defaults) Reset() {
 	*x = Defaults{}
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5262,7 @@ func (x *Defaults) String() string {
 func (*Defaults) ProtoMessage() {}
 
 func (x *Defaults) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5275,7 @@ func (x *Defaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Defaults.ProtoReflect.Descriptor instead.
 func (*Defaults) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{67}
+	return file_provider_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Defaults) GetRule() *RetentionRule {
@@ -5216,7 +5309,7 @@ type StandbyDefault struct {
 
 func (x *StandbyDefault) Reset() {
 	*x = StandbyDefault{}
-	mi := &file_provider_proto_msgTypes[68]
+	mi := &file_provider_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5321,7 @@ func (x *StandbyDefault) String() string {
 func (*StandbyDefault) ProtoMessage() {}
 
 func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[68]
+	mi := &file_provider_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5334,7 @@ func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyDefault.ProtoReflect.Descriptor instead.
 func (*StandbyDefault) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{68}
+	return file_provider_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StandbyDefault) GetDirectory() string {
@@ -5589,7 +5682,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
 	"\voldest_lost\x18\x05 \x01(\tR\n" +
 	"oldestLost\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xa3\x03\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xe0\x03\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
@@ -5602,8 +5695,16 @@ const file_provider_proto_rawDesc = "" +
 	"\fminimum_days\x18\a \x01(\rR\vminimumDays\x122\n" +
 	"\arefused\x18\b \x01(\v2\x18.weir.v1.RefusedDeletionR\arefused\x12#\n" +
 	"\rjournal_since\x18  \x01(\x03R\fjournalSince\x12#\n" +
-	"\rjournal_bytes\x18! \x01(\x04R\fjournalBytes\x12!\n" +
-	"\fdefault_rule\x18\x1f \x01(\bR\vdefaultRule\"W\n" +
+	"\rjournal_bytes\x18! \x01(\x04R\fjournalBytes\x12;\n" +
+	"\x0ejournal_losses\x18( \x03(\v2\x14.weir.v1.JournalLossR\rjournalLosses\x12!\n" +
+	"\fdefault_rule\x18\x1f \x01(\bR\vdefaultRule\"\x93\x01\n" +
+	"\vJournalLoss\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x05 \x01(\x03R\x05until\x12\x1c\n" +
+	"\telsewhere\x18\x06 \x01(\bR\telsewhere\"W\n" +
 	"\x0fRefusedDeletion\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x12\n" +
@@ -5753,7 +5854,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),                // 0: weir.v1.Point
 	(*PackRef)(nil),              // 1: weir.v1.PackRef
@@ -5807,29 +5908,30 @@ var file_provider_proto_goTypes = []any{
 	(*NodeStatus)(nil),           // 49: weir.v1.NodeStatus
 	(*Shortfall)(nil),            // 50: weir.v1.Shortfall
 	(*Kept)(nil),                 // 51: weir.v1.Kept
-	(*RefusedDeletion)(nil),      // 52: weir.v1.RefusedDeletion
-	(*GroupStatus)(nil),          // 53: weir.v1.GroupStatus
-	(*LostRange)(nil),            // 54: weir.v1.LostRange
-	(*Contact)(nil),              // 55: weir.v1.Contact
-	(*StatusRequest)(nil),        // 56: weir.v1.StatusRequest
-	(*GatewayReport)(nil),        // 57: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),          // 58: weir.v1.GroupPolicy
-	(*GroupLag)(nil),             // 59: weir.v1.GroupLag
-	(*StatusReply)(nil),          // 60: weir.v1.StatusReply
-	(*JoinRequest)(nil),          // 61: weir.v1.JoinRequest
-	(*JoinReply)(nil),            // 62: weir.v1.JoinReply
-	(*RemoveRequest)(nil),        // 63: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),          // 64: weir.v1.RemoveReply
-	(*PutPackReply)(nil),         // 65: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),     // 66: weir.v1.FetchPackRequest
-	(*Defaults)(nil),             // 67: weir.v1.Defaults
-	(*StandbyDefault)(nil),       // 68: weir.v1.StandbyDefault
-	(*MachineRecord)(nil),        // 69: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 70: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 71: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 72: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 73: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 74: weir.v1.ChangeHostReply
+	(*JournalLoss)(nil),          // 52: weir.v1.JournalLoss
+	(*RefusedDeletion)(nil),      // 53: weir.v1.RefusedDeletion
+	(*GroupStatus)(nil),          // 54: weir.v1.GroupStatus
+	(*LostRange)(nil),            // 55: weir.v1.LostRange
+	(*Contact)(nil),              // 56: weir.v1.Contact
+	(*StatusRequest)(nil),        // 57: weir.v1.StatusRequest
+	(*GatewayReport)(nil),        // 58: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),          // 59: weir.v1.GroupPolicy
+	(*GroupLag)(nil),             // 60: weir.v1.GroupLag
+	(*StatusReply)(nil),          // 61: weir.v1.StatusReply
+	(*JoinRequest)(nil),          // 62: weir.v1.JoinRequest
+	(*JoinReply)(nil),            // 63: weir.v1.JoinReply
+	(*RemoveRequest)(nil),        // 64: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),          // 65: weir.v1.RemoveReply
+	(*PutPackReply)(nil),         // 66: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),     // 67: weir.v1.FetchPackRequest
+	(*Defaults)(nil),             // 68: weir.v1.Defaults
+	(*StandbyDefault)(nil),       // 69: weir.v1.StandbyDefault
+	(*MachineRecord)(nil),        // 70: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 71: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 72: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 73: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 74: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 75: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5880,75 +5982,76 @@ var file_provider_proto_depIdxs = []int32{
 	26, // 45: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
 	50, // 46: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
 	21, // 47: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
-	52, // 48: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
-	0,  // 49: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 50: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 51: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	51, // 52: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	55, // 53: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 54: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	7,  // 55: weir.v1.GroupStatus.stalled:type_name -> weir.v1.Stuck
-	54, // 56: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	69, // 57: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	58, // 58: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	57, // 59: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	59, // 60: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	58, // 61: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	49, // 62: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	53, // 63: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	70, // 64: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	67, // 65: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
-	21, // 66: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
-	68, // 67: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
-	4,  // 68: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 69: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 70: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 71: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	71, // 72: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	72, // 73: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 74: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 75: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 76: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 77: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 78: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 79: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 80: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 81: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 82: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 83: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 84: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 85: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	47, // 86: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	56, // 87: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	61, // 88: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	63, // 89: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 90: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 91: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 92: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 93: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	73, // 94: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	74, // 95: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 96: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 97: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 98: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 99: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 100: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 101: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 102: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 103: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 104: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 105: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 106: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	46, // 107: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	48, // 108: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	60, // 109: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	62, // 110: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	64, // 111: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	90, // [90:112] is the sub-list for method output_type
-	68, // [68:90] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	53, // 48: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
+	52, // 49: weir.v1.Kept.journal_losses:type_name -> weir.v1.JournalLoss
+	0,  // 50: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 51: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 52: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	51, // 53: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	56, // 54: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 55: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	7,  // 56: weir.v1.GroupStatus.stalled:type_name -> weir.v1.Stuck
+	55, // 57: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	70, // 58: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	59, // 59: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	58, // 60: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	60, // 61: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	59, // 62: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	49, // 63: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	54, // 64: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	71, // 65: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	68, // 66: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
+	21, // 67: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
+	69, // 68: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
+	4,  // 69: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 70: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 71: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 72: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	72, // 73: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	73, // 74: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 75: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 76: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 77: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 78: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 79: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 80: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 81: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 82: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 83: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 84: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 85: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 86: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	47, // 87: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	57, // 88: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	62, // 89: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	64, // 90: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 91: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 92: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 93: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 94: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	74, // 95: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	75, // 96: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 97: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 98: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 99: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 100: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 101: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 102: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 103: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 104: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 105: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 106: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 107: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	46, // 108: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	48, // 109: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	61, // 110: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	63, // 111: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	65, // 112: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	91, // [91:113] is the sub-list for method output_type
+	69, // [69:91] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5957,14 +6060,14 @@ func file_provider_proto_init() {
 		return
 	}
 	file_inventory_proto_init()
-	file_provider_proto_msgTypes[55].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -41,3 +41,23 @@ func (s *PointService) setJournalRule(ctx context.Context, rule meta.SetRule, jo
 	_, err := s.raft.Propose(&meta.SetJournalRule{SetMinuteRule: meta.SetMinuteRule{SetRule: rule}, Seconds: seconds})
 	return err
 }
+
+// preparePrune lets a Prune stand in for a deletion. It returns the error of the deletion, or
+// removes the names of its points, because a Prune skips snapshots.
+func (s *PointService) preparePrune(deletion *meta.DeletePoints) error {
+	if err := consensus.View(s.raft, deletion.Check); err != nil {
+		return err
+	}
+
+	for _, p := range deletion.Points {
+		entry, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Find(p) })
+		if err != nil || entry.Name == "" { // retention may have deleted the point meanwhile
+			continue
+		}
+		if _, err := s.raft.Propose(&meta.NamePoint{Point: p}); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}

@@ -87,10 +87,16 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 	}
 
 	var deletion meta.Command = cmd
+	role, hasMinimum := port.Caller(ctx).Role, consensus.View(s.raft, (*meta.State).MinimumDays) > 0
 	switch {
 	case r.GetExpired():
 		deletion = prune
-	case r.GetOverride() && port.Caller(ctx).Role == rights.Node && consensus.View(s.raft, (*meta.State).MinimumDays) > 0:
+	case hasMinimum && role == rights.Gateway: // a Prune leaves the journal as it is
+		if err := s.preparePrune(cmd); err != nil {
+			return nil, err
+		}
+		deletion = prune
+	case hasMinimum && role == rights.Node && r.GetOverride():
 		deletion = &meta.ForceDeletePoints{DeletePoints: *cmd}
 	}
 

@@ -97,8 +97,7 @@ func (rp *Reporter) Local() *peer.ReportReply {
 		}
 
 		m.Lost = rp.lostOf(g).encoded
-		journal := rp.store.Copies.JournalUsage(g)
-		m.JournalSince, m.JournalBytes = journal.Since, uint64(journal.Bytes)
+		addJournal(m, rp.raft.Name(), rp.store.Copies.JournalUsage(g))
 		missing := rp.store.Copies.MissingPoints(g)
 		addLack(m, missing)
 

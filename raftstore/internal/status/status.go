@@ -2,7 +2,6 @@ package status
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,7 +20,6 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
-	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -231,8 +229,7 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 				},
 			}
 
-			d.status.Kept.JournalSince = journals[g.ID].Since
-			d.status.Kept.JournalBytes = uint64(journals[g.ID].Bytes)
+			describeJournals(d.status.Kept, journals[g.ID])
 			if !foreign {
 				d.head = head
 			}
@@ -319,24 +316,6 @@ func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
-}
-
-// journalsIn returns, for each group, the longest reach and the largest size of its journals.
-func journalsIn(reports []*peer.ReportReply) map[ident.GroupID]replica.JournalUsage {
-	journals := map[ident.GroupID]replica.JournalUsage{}
-	for _, r := range reports {
-		for _, g := range r.GetGroups() {
-			id, err := rpc.ToGroup(g.GetGroup())
-			if err != nil || g.GetJournalSince() == 0 {
-				continue
-			}
-			known := journals[id]
-			since := min(cmp.Or(known.Since, g.GetJournalSince()), g.GetJournalSince())
-			journals[id] = replica.JournalUsage{Since: since, Bytes: max(known.Bytes, int64(g.GetJournalBytes()))}
-		}
-	}
-
-	return journals
 }
 
 func defaultsOf(s *meta.State) *rpc.Defaults {

@@ -231,12 +231,13 @@ type Copies interface {
 	Close() error
 }
 
-// Journals is the part of Copies that reads the journals of the groups.
+// Journals is the part of Copies that reads and trims the journals of the groups.
 type Journals interface {
 	FindInJournal(group ident.GroupID, q replica.JournalQuery) (p replica.JournalPoint, deleted []uint64, err error)
 	Assemble(ctx context.Context, group ident.GroupID, number uint64) (*replica.Assembled, replica.AssemblyProgress, error)
 	JournalActivity(group ident.GroupID, from int64, step time.Duration, count int) ([]replica.JournalStep, error)
 	JournalUsage(group ident.GroupID) replica.JournalUsage
+	TrimJournal(group ident.GroupID, t replica.JournalTrim) (replica.JournalPart, error)
 }
 
 // PointReader reads one point.

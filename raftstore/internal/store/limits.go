@@ -139,7 +139,8 @@ func (s *Store) hasQuota(group ident.GroupID) bool {
 }
 
 // journalPolicy returns what the State demands of a group's journal. The points that only the
-// journal keeps count toward a quota, so it gives them up from nine tenths of the quota on.
+// journal keeps count toward a quota, so it gives them up from nine tenths of the quota on. Under a
+// minimum retention it keeps them, because a gateway can set the quota.
 func (s *Store) journalPolicy(group ident.GroupID) replica.JournalPolicy {
 	policy := replica.JournalPolicy{Known: s.raft.CaughtUp()}
 	var quota uint64
@@ -147,8 +148,10 @@ func (s *Store) journalPolicy(group ident.GroupID) replica.JournalPolicy {
 		if st.Follows(s.raft.Name(), group) {
 			policy.Length = st.JournalOf(group)
 		}
+		policy.Protected = st.MinimumDays() > 0
 		quota = st.QuotaOf(group)
 	})
+
 	policy.NearQuota = quota > 0 && s.StoredBytes(group) >= quota/10*9
 	return policy
 }

@@ -9,6 +9,7 @@
 // that can begins a new segment.
 //
 // Ingestion only passes copies of the packs to a queue. One goroutine writes them without a sync,
-// and gives up the oldest segments when space is short. Whatever does not fit into the queue, or is
-// lost in a crash, becomes a gap.
+// and shortens the largest journal when space is short. Whatever does not fit into the queue, or is
+// lost in a crash, becomes a gap. Every removal of a segment has a Cause, and each one that the
+// rule has not asked for is recorded as a Loss.
 package journal

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/durable"
@@ -16,13 +15,8 @@ const (
 	policyInterval = 5 * time.Second
 )
 
-// The journals leave free twice the reserve, at which the node refuses packs. Journals above
-// smallBytes also leave free an eighth of the file system, so that they never cause its capacity
-// alert.
-const (
-	freeDivisor = 8
-	smallBytes  = 64 << 20
-)
+// pauseMax is the most that the time between two segments adds to the age of the earlier one.
+const pauseMax = int64(time.Hour)
 
 // Run writes the queued points and removes segments, until the store is closed.
 func (j *Journal) Run() {
@@ -36,7 +30,7 @@ func (j *Journal) Run() {
 			return
 		case <-j.wake:
 		case <-space.C:
-			j.FreeSpace()
+			j.FreeSpace(time.Now())
 		case <-policy.C:
 			j.Expire()
 		}
@@ -72,7 +66,9 @@ func (j *Journal) Close() {
 			j.enqueueLocked(func() error { return j.sync(seg) })
 		}
 	}
+	j.enqueueLocked(j.saveLosses)
 	j.mu.Unlock()
+
 	j.Flush()
 }
 
@@ -88,30 +84,13 @@ func (j *Journal) syncDirs(seg *segment) error {
 	return durable.SyncDir(fsys, j.s.Path())
 }
 
-// removeLocked removes the matching segments of a group, and releases their bases. Their files are
-// deleted by a task.
-func (j *Journal) removeLocked(h *history, matches func(*segment) bool) {
-	count := len(h.segments)
-	h.segments = slices.DeleteFunc(h.segments, func(seg *segment) bool {
-		seg.removed = matches(seg)
-		if seg.removed {
-			j.enqueueLocked(func() error { return j.removeFiles(seg) })
-		}
-		return seg.removed
-	})
-
-	if len(h.segments) < count {
-		h.pin()
-		h.group.Schedule()
-	}
-}
-
 // Drop removes the journal of a group that the node does not store any more. It does no I/O.
 func (j *Journal) Drop(id ident.GroupID) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if h := j.byGroup[id]; h != nil {
-		j.removeLocked(h, func(*segment) bool { return true })
+		j.removeLocked(h, onTime, func(*segment) bool { return true })
+		j.forgetLossesLocked(h, func(Loss) bool { return true })
 		delete(j.byGroup, id)
 	}
 }
@@ -127,7 +106,7 @@ func (j *Journal) Delete(g *group.Group, numbers []uint64) {
 		h.deleted[number] = true
 	}
 
-	j.removeLocked(h, func(seg *segment) bool { return h.deleted[seg.base] })
+	j.removeLocked(h, CauseDeletion, func(seg *segment) bool { return h.deleted[seg.base] })
 	bySegment := map[*segment][]uint64{}
 	for _, number := range numbers {
 		if seg := segmentOf(h.segments, number); seg != nil {
@@ -140,17 +119,20 @@ func (j *Journal) Delete(g *group.Group, numbers []uint64) {
 	}
 }
 
-// Expire removes the segments that the policies do not keep. Like retention rules, it counts back
-// from a group's newest point, so that the journal outlasts the loss of the source.
+// Expire removes the segments that the policies do not keep, and forgets the losses that are as
+// old.
 func (j *Journal) Expire() {
-	j.mu.Lock()
-	all := slices.Collect(maps.Values(j.byGroup))
-	j.mu.Unlock()
-	for _, h := range all {
+	for _, h := range j.histories() {
 		policy := j.opt.Policy(h.group.ID())
 		if policy.Known {
 			j.expire(h, policy)
 		}
+	}
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.unsaved {
+		j.enqueueLocked(j.saveLosses)
 	}
 }
 
@@ -158,57 +140,53 @@ func (j *Journal) expire(h *history, policy Policy) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	var oldest int64 // the time from which every point is wanted
-	if count := len(h.segments); count > 0 {
-		oldest = h.segments[count-1].last - int64(policy.Length)
+	// Only the oldest segments expire. The last segment that does may also end a loss.
+	var keptFrom uint64
+	for _, seg := range h.segments {
+		if !h.expired(policy.Length, seg.base, seg.last) {
+			break
+		}
+		keptFrom = seg.base + 1
 	}
 
-	j.removeLocked(h, func(seg *segment) bool {
-		needsQuota := policy.NearQuota && !h.group.Retains(seg.base)
-		return policy.Length == 0 || seg.last < oldest || needsQuota
-	})
+	j.forgetLossesLocked(h, func(l Loss) bool { return l.Base < keptFrom || h.expired(policy.Length, l.Base, l.Until) })
+	j.removeLocked(h, onTime, func(seg *segment) bool { return seg.base < keptFrom })
 
-	if newest := h.group.Newest(); newest != nil {
-		maps.DeleteFunc(h.deleted, func(number uint64, _ bool) bool { return number < newest.Number && len(j.tasks) == 0 })
+	if policy.NearQuota && !policy.Protected {
+		j.removeLocked(h, CauseQuota, func(seg *segment) bool { return !h.group.Retains(seg.base) })
+	}
+
+	if newest := h.group.Newest(); newest != nil && len(j.tasks) == 0 {
+		maps.DeleteFunc(h.deleted, func(number uint64, _ bool) bool { return number < newest.Number })
 	}
 }
 
-// FreeSpace removes segments, oldest first, while the file system is short of space.
-func (j *Journal) FreeSpace() {
-	for j.removeOldestIfShort() {
-		j.Flush()
-	}
-}
-
-// removeOldestIfShort reports whether it has removed a segment.
-func (j *Journal) removeOldestIfShort() bool {
-	usage, err := j.s.Opt.FS.GetDiskUsage(j.s.Path())
-	if err != nil || usage.TotalBytes == 0 {
-		return false
-	}
-
-	j.mu.Lock()
-	defer j.mu.Unlock()
-
-	var oldest *history
-	var bytes int64
-	for _, h := range j.byGroup {
-		for _, seg := range h.segments {
-			bytes += seg.bytes
+// expired reports whether a journal of the given length does not need the segment with the given
+// base, whose last point has the time last.
+//
+// Like retention rules, it counts only the time in which the group has points, so that the journal
+// outlasts the loss of the source. A jump of the clock looks like a long pause. The first long
+// pause therefore does not count at all, each further one counts as pauseMax, and a jump back
+// cancels one.
+func (h *history) expired(length time.Duration, base uint64, last int64) bool {
+	var age int64
+	paused := false
+	for _, later := range h.segments {
+		if later.base <= base {
+			continue
 		}
-		if len(h.segments) > 0 && (oldest == nil || h.segments[0].first < oldest.segments[0].first) {
-			oldest = h
+
+		pause := later.first - last
+		if pause > pauseMax && !paused {
+			pause, paused = 0, true
 		}
+
+		age += min(max(pause, -pauseMax), pauseMax)
+		if span := later.last - later.first; span > 0 && span <= pauseMax { // a longer span has a jump in it
+			age += span
+		}
+		last = later.last
 	}
 
-	j.short = int64(usage.AvailBytes) < 2*j.s.Opt.ReserveBytes
-	crowded := bytes > smallBytes && usage.AvailBytes < usage.TotalBytes/freeDivisor
-	if oldest == nil || !(j.short || crowded) {
-		return false
-	}
-
-	seg := oldest.segments[0]
-	j.s.Opt.Logger.Warn("journal: space is short, so its oldest part is removed", "group", seg.group, "until", time.Unix(0, seg.last), "bytes", seg.bytes)
-	j.removeLocked(oldest, func(other *segment) bool { return other == seg })
-	return true
+	return length == 0 || age > int64(length)
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // The fixture is a segment with one point, laid out from docs/formats/journal.md without this
@@ -89,6 +91,27 @@ func FuzzFrames(f *testing.F) {
 			if err != nil {
 				return
 			}
+		}
+	})
+}
+
+// The fixture has one loss, as release 0.8.0 writes it.
+func FuzzLosses(f *testing.F) {
+	fixture, err := os.ReadFile("testdata/losses-0.8.0")
+	if err != nil {
+		f.Fatal(err)
+	}
+
+	want := storedLoss{ident.UUID{1}, Loss{Cause: CauseSpace, Time: 4, From: 2, Until: 3, Base: 5}}
+	if got, err := decodeLosses(fixture); err != nil || len(got) != 1 || got[0] != want {
+		f.Fatalf("the fixture has %+v: %v", got, err)
+	}
+
+	f.Add(fixture)
+	f.Add(fixture[:20])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if losses, err := decodeLosses(b); err == nil && !bytes.Equal(encodeLosses(losses), b) {
+			t.Errorf("%x is decoded as %+v", b, losses)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,12 +28,16 @@ type Policy struct {
 	Known     bool          // false until the node has caught up with the cluster; nothing expires then
 	Length    time.Duration // how far back the journal reaches; 0: the group has none
 	NearQuota bool          // the journal must not keep points that retention has deleted
+	Protected bool          // a minimum retention applies, so only a nearly full disk shortens the journal
 }
 
 // Options configure a Journal.
 type Options struct {
 	Policy     func(ident.GroupID) Policy // nil if no group has a journal
 	QueueBytes int64                      // memory for packs that are not written yet
+
+	// BlockBytes returns a function that estimates the size of a block in a store pack.
+	BlockBytes func() func(pack uint32) float64
 }
 
 // Journal holds the journals of all groups of a node. It is safe for concurrent use.
@@ -52,6 +57,8 @@ type Journal struct {
 	tasks    []func() error // for Run, in order
 	reserved int64          // bytes of packs that are being collected or wait in tasks
 	short    bool           // space is so short that nothing is recorded
+	pressure pressure
+	unsaved  bool // the losses differ from their file
 }
 
 // history is the journal of one group.
@@ -59,6 +66,7 @@ type history struct {
 	group    *group.Group
 	segments []*segment // oldest first
 	tail     tail
+	losses   []Loss          // at most one for each cause
 	deleted  map[uint64]bool // points that were deleted by request since Load; their records may not be written yet
 }
 
@@ -79,11 +87,14 @@ func (j *Journal) Load() {
 		return
 	}
 
+	lossesErr := j.loadLosses()
+	err = errors.Join(err, lossesErr)
+
 	for _, name := range names {
 		if id, notGroup := ident.ParseUUID(name); notGroup == nil {
 			loadErr := j.loadGroup(ident.GroupID{UUID: id})
 			err = errors.Join(err, loadErr)
-		} else { // the scratch file of an interrupted assembly
+		} else if name != lossesFile || lossesErr != nil { // such as the scratch file of an interrupted assembly
 			err = errors.Join(err, j.s.Opt.FS.RemoveAll(j.s.Path(Dir, name)))
 		}
 	}
@@ -108,41 +119,39 @@ func (j *Journal) loadGroup(id ident.GroupID) error {
 	}
 
 	slices.Sort(bases)
-
-	var segments []*segment
-	for _, base := range slices.Compact(bases) {
-		seg := &segment{group: id, base: base}
-		_, failed := j.s.Index.Points.Point(id, base)
-		if failed == nil {
-			failed = j.measure(seg)
-		}
-
-		switch {
-		case failed == nil:
-			segments = append(segments, seg)
-		case store.IsNoPoint(failed):
-			err = errors.Join(err, j.removeFiles(seg))
-		default:
-			j.damaged.Add(max(1, seg.records))
-			err = errors.Join(err, failed, j.removeFiles(seg))
-		}
+	if len(bases) == 0 {
+		return nil
 	}
 
-	if len(segments) == 0 {
+	g, err := j.groups.Get(id)
+	if err != nil {
 		return err
 	}
 
-	g, failed := j.groups.Get(id)
-	if failed != nil {
-		return errors.Join(err, failed)
+	var segments []*segment
+	unusable := map[*segment]bool{}
+	for _, base := range slices.Compact(bases) {
+		seg := &segment{group: id, base: base}
+		segments = append(segments, seg)
+		measureErr := j.measure(seg)
+		_, baseErr := j.s.Index.Points.Point(id, base)
+
+		failed := cmp.Or(baseErr, measureErr)
+		unusable[seg] = failed != nil
+		if failed != nil && !store.IsNoPoint(failed) {
+			j.damaged.Add(max(1, seg.records))
+			err = errors.Join(err, failed)
+		}
 	}
 
 	j.mu.Lock()
-	defer j.mu.Unlock()
-
 	h := j.historyLocked(g)
 	h.segments = segments
+	j.removeLocked(h, CauseDamage, func(seg *segment) bool { return unusable[seg] })
 	h.pin()
+	j.mu.Unlock()
+
+	j.Flush()
 	return err
 }
 
@@ -204,6 +213,13 @@ func (h *history) pin() {
 	h.group.Pin(basePins, bases)
 }
 
+// histories returns the journals of all groups.
+func (j *Journal) histories() []*history {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Collect(maps.Values(j.byGroup))
+}
+
 // segments returns the present segments of a group, oldest first.
 func (j *Journal) segments(id ident.GroupID) []*segment {
 	j.mu.Lock()
@@ -217,18 +233,28 @@ func (j *Journal) segments(id ident.GroupID) []*segment {
 // Usage describes the journal of a group.
 type Usage struct {
 	Since int64 // the time of its oldest point, Unix nanoseconds; 0 if it is empty
-	Bytes int64
+	Bytes int64 // of its files
+
+	PointBytes int64  // an estimate for the points that only the journal keeps
+	Losses     []Loss // the early removals of parts that the rule would still keep
 }
 
 // Usage returns the Usage of a group's journal. It does not read the disk.
 func (j *Journal) Usage(id ident.GroupID) (u Usage) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if h := j.byGroup[id]; h != nil {
-		for _, seg := range h.segments {
-			u.Since = cmp.Or(u.Since, seg.first)
-			u.Bytes += seg.bytes
-		}
+
+	h := j.byGroup[id]
+	if h == nil {
+		return u
 	}
+
+	for _, seg := range h.segments {
+		u.Since = cmp.Or(u.Since, seg.first)
+		u.Bytes += seg.bytes
+		u.PointBytes += seg.kept.bytes
+	}
+
+	u.Losses = slices.Clone(h.losses)
 	return u
 }

@@ -136,7 +136,7 @@ func (j *Journal) removeSegment(seg *segment) {
 	defer j.mu.Unlock()
 	if h := j.byGroup[seg.group]; h != nil && !seg.removed {
 		j.damaged.Add(max(1, seg.records))
-		j.removeLocked(h, func(other *segment) bool { return other == seg })
+		j.removeLocked(h, CauseDamage, func(other *segment) bool { return other == seg })
 	}
 }
 

@@ -34,6 +34,7 @@ type segment struct {
 	records int64 // the number of records in the index file
 	failed  bool  // a write has failed, so nothing more is appended
 	removed bool
+	kept    baseSize
 
 	dataBytes int64 // the size of the data file; guarded by Journal.files
 }
