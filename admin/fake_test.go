@@ -310,6 +310,10 @@ func (f *fake) TakeSnapshot(_ context.Context, group string, in api.SnapshotCrea
 	return s, nil
 }
 
+func (f *fake) PreviewSnapshotDeletion(context.Context, string, string) (api.JournalPart, error) {
+	return api.JournalPart{}, nil
+}
+
 func (f *fake) DeleteSnapshot(_ context.Context, _, point string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

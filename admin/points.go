@@ -34,6 +34,8 @@ type Snapshots interface {
 	// snapshot if there is no freeze hook.
 	TakeSnapshot(ctx context.Context, group string, in api.SnapshotCreate) (api.Snapshot, error)
 	DeleteSnapshot(ctx context.Context, group, point string) error
+	// PreviewSnapshotDeletion returns the part of the journal that DeleteSnapshot would remove.
+	PreviewSnapshotDeletion(ctx context.Context, group, point string) (api.JournalPart, error)
 }
 
 // PointNames names points that exist.
@@ -112,6 +114,9 @@ func pointRoutes(b Backend) []*route {
 		}),
 		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
 			return b.Snapshots.DeleteSnapshot(ctx, in.Group, in.Point)
+		}),
+		jsonRoute(calls.PreviewSnapshotDeletion, func(ctx context.Context, in calls.OfPoint) (api.JournalPart, error) {
+			return b.Snapshots.PreviewSnapshotDeletion(ctx, in.Group, in.Point)
 		}),
 		progressRoute(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
 			return b.Exporter.ExportPoint(ctx, in.Group, in.Point, in.Body, report)

@@ -257,3 +257,38 @@ func TestJournalIsTrimmed(t *testing.T) {
 		t.Errorf("the gateway's status has the losses %v", losses)
 	}
 }
+
+// A trim reaches every replica, and fails while one is away. The loss of one replica's journal is
+// reported, but the cluster still has that part.
+func TestJournalIsTrimmedOnThreeNodes(t *testing.T) {
+	c := startRealCluster(t, 3)
+	c.awaitLevel(meta.LevelServing)
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
+	w.mustOpen()
+	w.moments(4)
+	w.sameEverywhere(c, w.head)
+
+	away := c.follower()
+	_, err := c.nodes[away].store.Copies.TrimJournal(w.group, replica.JournalTrim{BegunBefore: 1 << 62, Through: 4})
+	wantErr(t, err, nil)
+
+	st, err := rpc.NewProviderClient(w.cl).Status(w.ctx(), &rpc.StatusRequest{})
+	wantErr(t, err, nil)
+	losses := st.GetGroups()[0].GetKept().GetJournalLosses()
+	if len(losses) != 1 || losses[0].Node != away || !losses[0].Elsewhere {
+		t.Errorf("the status has the losses %v", losses)
+	}
+
+	// The test's gateway gives its first points a time in 1970.
+	expiry := &rpc.TrimJournalRequest{Group: w.group.UUID[:], BegunBefore: int64(time.Hour)}
+	c.stop(away)
+	wantErr(t, c.ask(w.cl, "Journal/TrimJournal", expiry), rpc.ErrInUse)
+	c.start(away)
+	testenv.Eventually(t, "all nodes answer", func() error { return c.ask(w.cl, "Journal/TrimJournal", expiry) })
+
+	for name, n := range c.nodes {
+		if usage := n.store.Copies.JournalUsage(w.group); len(usage.Losses) != 1 {
+			t.Errorf("%s has the journal %+v", name, usage)
+		}
+	}
+}

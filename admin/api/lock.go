@@ -14,7 +14,9 @@ type Kept struct {
 	Note         string    `json:"note,omitempty" doc:"how an upgrade has changed the retention rule, or which change it recommends"`
 
 	JournalSince time.Time `json:"journal_since,omitzero" doc:"time of the oldest point in the journal; absent: there is none"`
-	JournalBytes int64     `json:"journal_bytes,omitempty" doc:"size of the journal at the node that has the most"`
+	JournalBytes int64     `json:"journal_bytes,omitempty" doc:"size of the journal at the node that has the most, with the points that only the journal keeps"`
+
+	JournalLoss JournalLoss `json:"journal_loss,omitzero" doc:"the latest early removal, while the journal is shorter than its rule"`
 
 	MinimumDays uint32          `json:"minimum_days,omitempty" doc:"the cluster's minimum retention, which also locks points"`
 	Refused     RefusedDeletion `json:"refused_deletion,omitzero" doc:"the latest one of the last 24 hours"`

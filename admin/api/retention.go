@@ -106,4 +106,6 @@ type RetentionPlan struct {
 	Drops     []Snapshot `json:"drops" doc:"points that the rule does not keep, oldest first; they are deleted within seconds once the rule is set"`
 	Unlisted  int        `json:"unlisted,omitempty" doc:"further points that the rule does not keep"`
 	Locked    uint32     `json:"locked_by_minimum,omitempty" doc:"for a new rule: the points that the minimum retention keeps, whatever the rule is"`
+
+	JournalRemoved JournalPart `json:"journal_removed,omitzero" doc:"for a new rule: the part of the journal that it does not keep"`
 }

@@ -14,6 +14,7 @@ const (
 	RuleQuota              = "quota"
 	RuleLockedQuota        = "lock_room"
 	RuleDeletionRefused    = "deletion_refused"
+	RuleJournalShortened   = "journal_shortened"
 	RuleCertificate        = "certificate"
 	RuleScrambled          = "scrambled"
 	RuleDuplicateInitiator = "initiator_name"

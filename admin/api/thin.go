@@ -14,4 +14,6 @@ type Thinned struct {
 	Unlocked int        `json:"unlocked" doc:"how many of them the minimum retention had locked"`
 	Kept     []Snapshot `json:"kept" doc:"the readable points that stay, oldest first; at most the newest 1000"`
 	OwnLock  int        `json:"own_lock,omitempty" doc:"the number of points that stay because the group has a lock of its own"`
+
+	JournalRemoved JournalPart `json:"journal_removed,omitzero" doc:"the part of the journal that was removed, or would be"`
 }

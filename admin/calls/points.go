@@ -41,6 +41,10 @@ var (
 		State:   pointState,
 	})
 
+	PreviewSnapshotDeletion = declare[OfPoint, api.JournalPart]("previewSnapshotDeletion", "GET /groups/{group}/snapshots/{point}/journal", Spec{
+		Summary: "The part of the journal that the deletion of a point would remove",
+	})
+
 	ExportSnapshot = declare[ToPoint[api.Export], api.Exported]("exportSnapshot", "POST /groups/{group}/snapshots/{point}/export", Spec{
 		Summary: "Export a point of a volume to a new image on the daemon's computer, and verify it against the point's state hash",
 		Role:    Admin,

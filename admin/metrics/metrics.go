@@ -230,6 +230,7 @@ func (s samples) group(g api.Glance) {
 	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
 	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
 	s.quota(g.Name, g.Quota)
+	s.journal(g.Name, g.Kept)
 }
 
 // replication adds the metrics of a group that only its gateway has.

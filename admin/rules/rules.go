@@ -196,6 +196,17 @@ var All = []Rule{
 		About:         "in the last 24 hours, a gateway has tried to delete recovery points that the minimum retention keeps",
 	},
 	{
+		Name:          "journal_shortened",
+		Level:         "warning",
+		For:           time.Minute,
+		Subject:       Group,
+		Judged:        true,
+		NeedsCluster:  true,
+		AboutRecovery: true,
+		Runbook:       "runbooks/journal-shortened.md",
+		About:         "a group's journal is shorter than its retention rule, because a part of it was removed early",
+	},
+	{
 		Name:    "initiator_name",
 		Level:   "error",
 		Runbook: "guide/attach.md#one-writer-at-a-time",

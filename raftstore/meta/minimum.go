@@ -107,21 +107,20 @@ func (ps *Points) WithinMinimum(number uint64) bool {
 // OlderThanMinimum returns a number up to which all points are known to be older than the minimum
 // retention, or 0. Unlike WithinMinimum, it also protects the time before a group's first lock. It
 // is as exact as the locks are frequent, that is to an hour, or to a day for a long period.
-func (ps *Points) OlderThanMinimum() uint64 {
-	if len(ps.lock.points) == 0 {
-		return 0
-	}
-
+func (ps *Points) OlderThanMinimum() (number uint64) {
 	interval := uint64(lockHour)
 	if ps.lock.minimum > minimumHourlyDays {
 		interval = lockDay
 	}
 
-	oldest := ps.lock.points[0]
-	if ps.lock.clock+interval < oldest.since+uint64(ps.lock.minimum)*lockDay {
-		return 0
+	period := uint64(ps.lock.minimum) * lockDay
+	for _, p := range ps.lock.points {
+		if p.since+period <= ps.lock.clock+interval {
+			number = p.number
+		}
 	}
-	return oldest.number
+
+	return number
 }
 
 // MinimumOnly reports whether the minimum retention is the group's only lock.

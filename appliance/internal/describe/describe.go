@@ -217,7 +217,14 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 		out.Oldest = time.Unix(0, k.GetOldest())
 	}
 
-	out.JournalSince, out.JournalBytes = Time(k.GetJournalSince()), int64(k.GetJournalBytes())
+	out.JournalSince = Time(k.GetJournalSince())
+	out.JournalBytes = int64(k.GetJournalBytes())
+	for _, loss := range k.GetJournalLosses() {
+		if ShortensJournal(loss) && Time(loss.GetTime()).After(out.JournalLoss.Time) {
+			out.JournalLoss = JournalLoss(loss)
+		}
+	}
+
 	if len(g.GetVolumes()) == 0 {
 		return out
 	}

@@ -32,3 +32,20 @@ func RetentionRule(r api.Retention) *rpc.RetentionRule {
 		JournalSeconds: r.JournalSeconds,
 	}
 }
+
+// JournalLoss converts an early removal from a journal.
+func JournalLoss(m *rpc.JournalLoss) api.JournalLoss {
+	return api.JournalLoss{
+		Node:  m.GetNode(),
+		Cause: m.GetCause(),
+		Time:  Time(m.GetTime()),
+		From:  Time(m.GetFrom()),
+		Until: Time(m.GetUntil()),
+	}
+}
+
+// ShortensJournal reports whether a removal leaves the cluster with less than the rule asks for.
+// The expiry of a deleted volume is a part of the rule.
+func ShortensJournal(m *rpc.JournalLoss) bool {
+	return !m.GetElsewhere() && m.GetCause() != api.LossExpiredVolume
+}

@@ -322,6 +322,27 @@ func (j *judgement) checkRefusedDeletion() {
 	}
 }
 
+// checkJournal reports a journal that is shorter than its rule. That is only a warning, because
+// every stored point can still be recovered.
+func (j *judgement) checkJournal() {
+	kept := j.Group.Kept
+	if kept == nil || kept.JournalLoss.Cause == "" {
+		return
+	}
+
+	action := "only the stored recovery points of that time remain; if no administrator did this, assume a break-in"
+	switch loss := kept.JournalLoss; loss.Cause {
+	case api.LossSpace:
+		action = "free space on " + loss.Node + ", or enlarge its disk"
+	case api.LossQuota:
+		action = api.QuotaAction(j.name)
+	case api.LossDamage:
+		action = api.Step("check the disk of "+loss.Node+"; to look for further damage", "weir scrub")
+	}
+
+	j.report(effect{severity: api.SeverityWarning}, api.RuleJournalShortened, kept.JournalLoss.Text(j.name), action)
+}
+
 // checkSuspect reports suspect points until they have expired. The gateway's warning about their
 // cause may end earlier.
 func (j *judgement) checkSuspect() {

@@ -38,6 +38,7 @@ func Machine(f Facts) Verdict {
 	}
 
 	j.checkRefusedDeletion()
+	j.checkJournal()
 	j.checkRounds()
 	j.checkFailback()
 	j.checkServed()

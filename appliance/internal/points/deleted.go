@@ -19,9 +19,9 @@ import (
 
 // A retention rule counts the periods that have points, so an idle group would keep a deleted
 // volume for ever. The gateway therefore counts the points that contain a deleted volume, for the
-// status, and deletes them when the group has had no new point for the rule's longest period. These
-// points also hold the history of the other volumes, so in a group that still gets points, only the
-// rule deletes them.
+// status, and deletes them and the journal of that time when the group has had no new point for the
+// rule's longest period. These points also hold the history of the other volumes, so in a group
+// that still gets points, only the rule deletes them.
 
 const (
 	sweepInterval = time.Minute
@@ -33,6 +33,12 @@ type sweep struct {
 	at    time.Time // on the configurable clock
 	rest  time.Duration
 	drops uint64 // Catalog.drops at its start
+}
+
+// sweptVolume is the new value of an entry that a sweep counts.
+type sweptVolume struct {
+	group.RetainedVolume
+	inJournal bool // the entry is needed until the volume has left the journal too
 }
 
 // sweepDeletedVolumes runs a sweep of the group if one is due.
@@ -86,10 +92,16 @@ func (s *Scheduler) sweep(ctx context.Context, g *group.Group, retained []group.
 		return err
 	}
 
-	counts := map[group.RetainedVolume]*group.RetainedVolume{} // the new value of each entry that is counted
+	counts := map[group.RetainedVolume]*sweptVolume{}
 	for _, r := range retained {
 		if isCommitted(g, r) || !r.Since.IsZero() || s.isBack(r) {
-			counts[r] = &group.RetainedVolume{ID: r.ID, Name: r.Name, Size: r.Size, Deleted: r.Deleted, Since: r.Since}
+			counts[r] = &sweptVolume{RetainedVolume: group.RetainedVolume{
+				ID:      r.ID,
+				Name:    r.Name,
+				Size:    r.Size,
+				Deleted: r.Deleted,
+				Since:   r.Since,
+			}}
 		}
 	}
 
@@ -103,8 +115,8 @@ func (s *Scheduler) sweep(ctx context.Context, g *group.Group, retained []group.
 		for _, r := range list {
 			if counted := counts[r]; counted == nil {
 				out = append(out, r)
-			} else if counted.Points > 0 {
-				out = append(out, *counted)
+			} else if counted.Points > 0 || counted.inJournal {
+				out = append(out, counted.RetainedVolume)
 			}
 		}
 		return out
@@ -119,7 +131,7 @@ func (s *Scheduler) sweep(ctx context.Context, g *group.Group, retained []group.
 // sweepPage sweeps one page of the points numbered below before, or of the newest points if that is
 // 0. It returns the bound for the next page.
 func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64, lifetime time.Duration,
-	counts map[group.RetainedVolume]*group.RetainedVolume) (next uint64, more bool, err error) {
+	counts map[group.RetainedVolume]*sweptVolume) (next uint64, more bool, err error) {
 	s.catalog.expiring.Lock() // no point gets a name between the list and the deletion
 	defer s.catalog.expiring.Unlock()
 
@@ -140,7 +152,7 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 	there := providerTime(page) // zero from an older node, and then nothing expires
 	gone := map[uint64]bool{}
 	for _, r := range counts {
-		if s.isBack(*r) {
+		if s.isBack(r.RetainedVolume) {
 			r.Points = 0
 			continue
 		}
@@ -157,16 +169,26 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 			r.Expires = slices.MaxFunc([]time.Time{r.Since, newest}, time.Time.Compare).Add(lifetime)
 		}
 
-		if now.Before(r.Expires) || there.Before(r.Expires) {
+		// The journal goes first, so that the deletions do not count as a loss of its hours. Until
+		// the volume has expired, a node that does not answer only keeps the entry.
+		expired := !now.Before(r.Expires) && !there.Before(r.Expires)
+		if before == 0 {
+			r.inJournal, err = s.catalog.expireInJournal(ctx, id, r.Since, expired)
+			if err != nil && expired {
+				return 0, false, err
+			}
+		}
+
+		if !expired {
 			continue
 		}
-		if err := s.catalog.deletePointsOf(ctx, g, *r, page.GetPoints(), gone); err != nil {
+		if err := s.catalog.deletePointsOf(ctx, g, r.RetainedVolume, page.GetPoints(), gone); err != nil {
 			return 0, false, err
 		}
 	}
 
 	for _, r := range counts {
-		back := s.isBack(*r)
+		back := s.isBack(r.RetainedVolume)
 		for _, p := range page.GetPoints() {
 			if back || gone[p.GetNumber()] || !contains(p, r.ID) {
 				continue
@@ -194,7 +216,7 @@ func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.Re
 		if gone[p.GetNumber()] || p.GetName() != "" || p.GetLockedSeconds() > 0 || !contains(p, r.ID) {
 			continue
 		}
-		switch err := dropPoint(ctx, s.cluster.Calls, p, byRequest, false); { // the journal of an idle group would keep the volume for ever
+		switch err := dropPoint(ctx, s.cluster.Calls, p, byRequest, false); {
 		case err == nil, errors.Is(err, rpc.ErrUnknown): // the retention rule may have been faster
 			gone[p.GetNumber()] = true
 			deleted++

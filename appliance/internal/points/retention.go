@@ -64,8 +64,13 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		}
 
 		plan.Default = follows
-		if err != nil || in.DryRun {
+		if err != nil {
 			return plan, err
+		}
+
+		plan.JournalRemoved = s.journalRemovedBy(ctx, id, plan.Retention)
+		if in.DryRun {
+			return plan, nil
 		}
 
 		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{
@@ -80,6 +85,17 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 			english.Plural(len(plan.Drops)+plan.Unlisted, "point is", "points are")))
 		return plan, nil
 	})
+}
+
+// journalRemovedBy returns the part of a group's journal that a rule does not keep. A rule that
+// would relieve a busy provider must not depend on the answer, so an error is only logged.
+func (s *Policies) journalRemovedBy(ctx context.Context, id ident.GroupID, rule api.Retention) api.JournalPart {
+	request := &rpc.TrimJournalRequest{Group: id.UUID[:], DryRun: true, KeepSeconds: &rule.JournalSeconds}
+	reply, err := trimJournal(ctx, s.cluster.Conn, request)
+	if err != nil {
+		s.proc.Log.Warn("the part of the journal that a retention rule removes is not known", "err", err)
+	}
+	return journalPart(reply)
 }
 
 // requestedRule returns the rule of a request, and whether it follows the default. Until an
@@ -192,6 +208,7 @@ func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text st
 		event("info", "lock.set", fmt.Sprintf("group %s has %s", name, now.LockText()))
 	}
 
+	reportJournalLosses(name, before, g.GetKept(), event)
 	if r := g.GetKept().GetRefused(); r != nil && r.GetTime() != before.GetRefused().GetTime() {
 		event("error", "deletion.refused", now.Refused.Text(name))
 	}

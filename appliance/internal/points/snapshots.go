@@ -238,9 +238,21 @@ const (
 	byExpiry                       // the journal stays complete
 )
 
+// mayOverride reports whether the caller is root on a provider node.
+func (s *Catalog) mayOverride(ctx context.Context) bool {
+	return s.cluster.LocalNode != nil && auth.From(ctx).Via == auth.ViaLocal
+}
+
+// deletesAsNode reports whether a deletion needs the node's certificate, to override the minimum
+// retention.
+func (s *Catalog) deletesAsNode(ctx context.Context) bool {
+	st, _, _ := s.cluster.Latest()
+	return s.mayOverride(ctx) && st.GetMinimumDays() > 0
+}
+
 func (s *Catalog) drop(ctx context.Context, p groupPoint, cause deletionCause) error {
-	calls, override := s.cluster.Calls, s.cluster.LocalNode != nil && auth.From(ctx).Via == auth.ViaLocal
-	if st, _, _ := s.cluster.Latest(); override && st.GetMinimumDays() > 0 {
+	calls := s.cluster.Calls
+	if s.deletesAsNode(ctx) {
 		node, err := raftstore.DialAs(s.cluster.LocalNode)
 		if err != nil {
 			return err
@@ -249,7 +261,7 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, cause deletionCause) e
 		calls = rpc.NewProviderClient(node)
 	}
 
-	if err := dropPoint(ctx, calls, p.PointInfo, cause, override); err != nil {
+	if err := dropPoint(ctx, calls, p.PointInfo, cause, s.mayOverride(ctx)); err != nil {
 		return apierr.FromCluster(err)
 	}
 

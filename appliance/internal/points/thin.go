@@ -46,18 +46,35 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 		return api.Thinned{}, apierr.FromCluster(err)
 	}
 
+	// The preview covers both the deletions and the trim, which each remove parts of the journal.
 	surplus, ownLock := surplusPoints(points, in.Days)
+	preview := &rpc.TrimJournalRequest{Group: id.UUID[:], Unretained: true, DryRun: true}
+	for _, p := range surplus {
+		preview.Deleted = append(preview.Deleted, p.GetNumber())
+	}
+
+	journal, err := trimJournal(ctx, node, preview)
+	if err != nil {
+		return api.Thinned{}, apierr.FromCluster(err)
+	}
+
 	if !in.DryRun {
 		surplus, err = deleteUnused(ctx, calls, surplus)
 	}
 
 	out := describeThinning(group, points, surplus)
 	out.OwnLock = ownLock
+	out.JournalRemoved = journalPart(journal)
 	if !in.DryRun && out.Deleted > 0 {
 		s.proc.Event("warning", "lock.shortened", fmt.Sprintf("the recovery points of %s were thinned: %d were deleted, of which %d were locked",
 			group, out.Deleted, out.Unlocked))
 	}
 
+	if err != nil || in.DryRun || out.JournalRemoved.IsZero() {
+		return out, apierr.FromCluster(err)
+	}
+
+	_, err = trimJournal(ctx, node, &rpc.TrimJournalRequest{Group: id.UUID[:], Unretained: true})
 	return out, apierr.FromCluster(err)
 }
 

@@ -1,12 +1,14 @@
 package points
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -21,7 +23,8 @@ func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {
 		Short: "Delete a recovery point, by name or number",
 		Args:  cobra.ExactArgs(1),
 		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. The command names the others, and at a\n" +
-			"terminal it asks first. It refuses a point that does not contain VOLUME.",
+			"terminal it asks first. It refuses a point that does not contain VOLUME.\n\n" +
+			"If a part of the journal begins at the point, that part is removed too. The command says so, and at a terminal it asks first.",
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error { return deleteSnapshot(c, d, args[0], yes) })
 		},
@@ -54,17 +57,49 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 		}
 	}
 
+	journal, err := previewDeletion(c, d, at.Group, at.Point)
+	if err != nil {
+		return err
+	}
+
 	list := api.ShortList(others, 20)
-	if len(others) > 0 && !yes && !cli.Confirmed(c, fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)) {
+	question := fmt.Sprintf("Delete point %s?", at.Label())
+	if len(others) > 0 {
+		question = fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)
+	}
+	if !journal.IsZero() {
+		question = "This also removes " + journal.Text() + ". " + question
+	}
+
+	removesMore := len(others) > 0 || !journal.IsZero()
+	if removesMore && !yes && !cli.Confirmed(c, question) {
 		return fmt.Errorf("%w: the point was not deleted", api.ErrConflict)
 	}
 	if err := d.DeleteSnapshot(c.Context(), at.Group, at.Point); err != nil {
 		return err
 	}
+
 	if len(others) > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "deleted point %s of group %s, which also contained %s\n", at.Label(), at.Snapshot.Group, list)
 	}
+	reportJournalRemoved(c, at.Snapshot.Group, journal)
 	return nil
+}
+
+// previewDeletion returns the part of the journal that the deletion of a point removes. A daemon of
+// an earlier release cannot tell.
+func previewDeletion(c *cobra.Command, d *client.Client, group, point string) (api.JournalPart, error) {
+	part, err := client.Do(c.Context(), d, calls.PreviewSnapshotDeletion, calls.OfPoint{Group: group, Point: point})
+	if errors.Is(err, api.ErrNotFound) {
+		return api.JournalPart{}, nil
+	}
+	return part, err
+}
+
+func reportJournalRemoved(c *cobra.Command, group string, part api.JournalPart) {
+	if !part.IsZero() {
+		fmt.Fprintf(c.ErrOrStderr(), "in group %s, this also removed %s\n", group, part.Text())
+	}
 }
 
 // refuseEarlier refuses to change the point of an earlier volume with the same name, unless the

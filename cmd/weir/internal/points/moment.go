@@ -97,8 +97,23 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 				return api.Advise(fmt.Errorf("%w: group %s has a point of this moment too", api.ErrConflict, others[0].Group),
 					"name all %d groups: they are deleted together", len(m.Points))
 			}
-			_, err = client.Do(c.Context(), d, calls.DeleteMoment, calls.OfPoint{Group: momentGroups(c)[0], Point: args[0]})
-			return err
+
+			journals := make([]api.JournalPart, len(m.Points))
+			for i, p := range m.Points {
+				if journals[i], err = previewDeletion(c, d, p.Group, p.Name); err != nil {
+					return err
+				}
+			}
+
+			moment := calls.OfPoint{Group: momentGroups(c)[0], Point: args[0]}
+			if _, err := client.Do(c.Context(), d, calls.DeleteMoment, moment); err != nil {
+				return err
+			}
+
+			for i, p := range m.Points {
+				reportJournalRemoved(c, p.Group, journals[i])
+			}
+			return nil
 		})
 	}
 }

@@ -66,7 +66,7 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 	f.String("group", "", cli.GroupHelp)
 	cli.AddKeepFlags(c, &in.Retention)
 	f.BoolVar(&in.Default, "default", false, "follow the rule of weir cluster defaults")
-	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points the rule would delete")
+	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points and which part of the journal the rule would delete")
 	return c
 }
 
@@ -75,6 +75,8 @@ func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
 	if plan.Locked > 1 {
 		render.Advice(p, "", api.Step(fmt.Sprintf("the minimum retention also keeps %d locked points; to free their space, see", plan.Locked), "weir snapshot thin --help"))
 	}
+
+	showJournalRemoved(p, plan.JournalRemoved, dry)
 	if len(plan.Drops)+plan.Unlisted == 0 {
 		return
 	}
@@ -88,5 +90,15 @@ func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
 	showSnapshots(p, plan.Drops)
 	if plan.Unlisted > 0 {
 		p.Line("and %d more", plan.Unlisted)
+	}
+}
+
+func showJournalRemoved(p *output.Printer, part api.JournalPart, preview bool) {
+	switch {
+	case part.IsZero():
+	case preview:
+		p.Line("this would remove %s", part.Text())
+	default:
+		p.Line("this removes %s", part.Text())
 	}
 }

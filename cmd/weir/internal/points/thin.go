@@ -23,12 +23,13 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 		Short: "Free space on the nodes by keeping only one recovery point per day of a machine",
 		Args:  cobra.ExactArgs(1),
 		Long: "Run it as root on a provider node. MACHINE can also be GATEWAY/GROUP. The command deletes points once, even if the minimum\n" +
-			"retention has locked them. It changes neither the retention rule nor the points of other machines.\n\n" +
+			"retention has locked them. It changes neither the retention rule nor the points of other machines.\n" +
+			"Of the journal, only the parts stay that begin at a remaining point.\n\n" +
 			"Snapshots, the newest readable point, points in use, and those that weir group lock has locked stay. Days are in UTC.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Thinned, error) {
 			if !yes && !in.DryRun {
 				preview, err := d.ThinPoints(c.Context(), args[0], api.ThinRequest{Days: in.Days, DryRun: true})
-				if err != nil || preview.Deleted == 0 {
+				if err != nil || (preview.Deleted == 0 && preview.JournalRemoved.IsZero()) {
 					return preview, err
 				}
 				if r.JSON || !confirmThinning(c, preview) {
@@ -53,6 +54,8 @@ func confirmThinning(c *cobra.Command, preview api.Thinned) bool {
 
 func showThinned(p *output.Printer, t api.Thinned, preview bool) {
 	switch {
+	case t.Deleted == 0 && !t.JournalRemoved.IsZero():
+		p.Line("%s has no listed recovery points to thin, but its journal keeps further points", t.Group)
 	case t.Deleted == 0:
 		p.Line("%s has no recovery points to thin; to free more, give fewer --days, or delete snapshots", t.Group)
 	case preview:
@@ -64,6 +67,7 @@ func showThinned(p *output.Printer, t api.Thinned, preview bool) {
 		p.Line("%d recovery points of %s were deleted; the nodes free their space in the background", t.Deleted, t.Group)
 	}
 
+	showJournalRemoved(p, t.JournalRemoved, preview)
 	if t.OwnLock > 0 {
 		render.Advice(p, "", api.Step(fmt.Sprintf("its own lock keeps %d more; to remove that lock, run", t.OwnLock),
 			"weir group lock "+shell.Word(t.Group)+" none --shorten"))

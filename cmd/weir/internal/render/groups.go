@@ -319,6 +319,10 @@ func showRetained(p *output.Printer, k *api.Kept) {
 	if !k.JournalSince.IsZero() {
 		p.Line("  the journal reaches back to %s (%s)", output.Time(k.JournalSince), humanize.Time(k.JournalSince))
 	}
+	if loss := k.JournalLoss; loss.Cause != "" {
+		p.Line("  the journal is shorter than its rule: node %s removed a part at %s (%s)",
+			loss.Node, output.Time(loss.Time), loss.Cause)
+	}
 	if k.LockDays > 0 {
 		p.Line("  it has %s", k.LockText())
 	}

@@ -1,0 +1,112 @@
+package points
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// trimJournal removes parts of a group's journal, or previews their removal. A leader of an earlier
+// release removes and reports nothing.
+func trimJournal(ctx context.Context, conn *rpc.Client, r *rpc.TrimJournalRequest) (*rpc.TrimJournalReply, error) {
+	reply, err := rpc.NewJournalClient(conn).TrimJournal(ctx, r)
+	if status.Code(err) == codes.Unimplemented {
+		return &rpc.TrimJournalReply{}, nil
+	}
+	return reply, err
+}
+
+func journalPart(r *rpc.TrimJournalReply) api.JournalPart {
+	return api.JournalPart{
+		From:  describe.Time(r.GetFrom()),
+		Until: describe.Time(r.GetUntil()),
+		Bytes: int64(r.GetBytes()),
+	}
+}
+
+// PreviewSnapshotDeletion implements admin.Snapshots.
+func (s *Catalog) PreviewSnapshotDeletion(ctx context.Context, group, point string) (api.JournalPart, error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return api.JournalPart{}, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+
+	id, _, err := s.groups.ID(ctx, group)
+	if err != nil {
+		return api.JournalPart{}, err
+	}
+
+	p, err := cluster.FindPoint(ctx, c.Calls, id.UUID[:], point)
+	onlyLosesName := p.GetName() != "" && p.GetMinimumOnly()
+	if err != nil || onlyLosesName {
+		return api.JournalPart{}, err
+	}
+
+	// The result depends on the caller's role, so the preview calls as the deletion will.
+	conn := s.cluster.Conn
+	if s.deletesAsNode(ctx) {
+		if conn, err = raftstore.DialAs(s.cluster.LocalNode); err != nil {
+			return api.JournalPart{}, err
+		}
+		defer conn.Close()
+	}
+
+	request := &rpc.TrimJournalRequest{Group: id.UUID[:], DryRun: true, Deleted: []uint64{p.GetNumber()}}
+	reply, err := trimJournal(ctx, conn, request)
+	return journalPart(reply), apierr.FromCluster(err)
+}
+
+// expireInJournal removes the parts of a group's journal that may contain a volume which was
+// deleted before the given time, if that volume has expired. It reports whether such parts remain.
+func (s *Catalog) expireInJournal(ctx context.Context, id ident.GroupID, deleted time.Time,
+	expired bool) (remains bool, err error) {
+	request := &rpc.TrimJournalRequest{Group: id.UUID[:], BegunBefore: deleted.UnixNano(), DryRun: true}
+	found, err := trimJournal(ctx, s.cluster.Conn, request)
+	if err != nil {
+		return true, err
+	}
+	if !expired || found.GetFrom() == 0 {
+		return found.GetFrom() != 0 || found.GetProtected(), nil
+	}
+
+	request.DryRun = false
+	removed, err := trimJournal(ctx, s.cluster.Conn, request)
+	return err != nil || removed.GetProtected(), err
+}
+
+// reportJournalLosses publishes an event for each removal that is new since the status before,
+// which is nil after a start. Of the removals before a start, only those that still matter are
+// repeated.
+func reportJournalLosses(group string, before, now *rpc.Kept, event func(level, kind, text string)) {
+	for _, loss := range now.GetJournalLosses() {
+		known := slices.ContainsFunc(before.GetJournalLosses(), func(old *rpc.JournalLoss) bool {
+			return old.GetNode() == loss.GetNode() && old.GetCause() == loss.GetCause() && old.GetTime() == loss.GetTime()
+		})
+
+		text := describe.JournalLoss(loss).Text(group)
+		switch {
+		case known:
+		case describe.ShortensJournal(loss):
+			event("warning", "journal.shortened", text)
+		case before == nil:
+		case loss.GetElsewhere():
+			event("info", "journal.shortened", text+"; another node still has that part")
+		default:
+			event("info", "journal.shortened", text)
+		}
+	}
+}
