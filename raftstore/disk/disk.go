@@ -222,7 +222,8 @@ func (d *Disk) Follow(ctx context.Context, volume Volume) error {
 	cancel()
 
 	if err != nil && !errors.Is(err, ErrConflict) {
-		err = errors.Join(err, d.reconnect())
+		closeErr := d.reconnect()
+		err = errors.Join(err, closeErr)
 	}
 	return d.failed(err)
 }

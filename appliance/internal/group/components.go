@@ -85,7 +85,7 @@ func (g *Group) connectSettings() {
 	})
 }
 
-// providerCopyPaused reports whether the copy of the provider's settings must rest: the group is
+// providerCopyPaused reports whether the copy of the provider's settings is paused: the group is
 // about to be opened again, or its history has diverged from the cluster's.
 func (g *Group) providerCopyPaused() bool {
 	aboutToReopen := g.RemainingHead() != nil && g.Path.LocalCopy() != intercept.FullCopy
