@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // The fixture is a segment with one point, laid out from docs/formats/journal.md without this
@@ -109,4 +111,25 @@ func TestRecordWithAFirstWrite(t *testing.T) {
 	if got.unchangedUntil.before(at) != at-2500e6 || leadOf(0, at) != 0 || leadOf(1, at) != 0 {
 		t.Errorf("nothing changed until %d; a moment that is unknown or too old must stay unknown", got.unchangedUntil.before(at))
 	}
+}
+
+// The fixture has one loss, as release 0.8.0 writes it.
+func FuzzLosses(f *testing.F) {
+	fixture, err := os.ReadFile("testdata/losses-0.8.0")
+	if err != nil {
+		f.Fatal(err)
+	}
+
+	want := storedLoss{ident.UUID{1}, Loss{Cause: CauseSpace, Time: 4, From: 2, Until: 3, Base: 5}}
+	if got, err := decodeLosses(fixture); err != nil || len(got) != 1 || got[0] != want {
+		f.Fatalf("the fixture has %+v: %v", got, err)
+	}
+
+	f.Add(fixture)
+	f.Add(fixture[:20])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if losses, err := decodeLosses(b); err == nil && !bytes.Equal(encodeLosses(losses), b) {
+			t.Errorf("%x is decoded as %+v", b, losses)
+		}
+	})
 }
