@@ -200,6 +200,10 @@ func (s *Service) findPoint(ctx context.Context, m api.RunMachine) (_ *rpc.Point
 
 	selector = m.Point.ExactLabel()
 	info, err := s.cluster.FindPoint(ctx, ident.GroupID{UUID: id}, selector)
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, "", fmt.Errorf("%w: point %d of group %s has been replaced by a later one with the same end, or deleted",
+			api.ErrNotFound, m.Point.End, m.Group)
+	}
 	if err != nil {
 		return nil, "", apierr.Wrap(err)
 	}
