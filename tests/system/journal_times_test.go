@@ -83,7 +83,7 @@ func (m *timesModel) overwrite() journalSecond {
 	data, backup := m.c.gateway.Data, filepath.Join(m.c.dir, "backup")
 	restart := func(meanwhile ...string) {
 		m.must(m.c.gateway.Stop())
-		run(m.t, m.ctx, "sh", append([]string{"-c"}, meanwhile...)...)
+		run(m.t, m.ctx, append([]string{"sh", "-c"}, meanwhile...)...)
 		m.c.gateway = start(m.t, m.ctx, m.c.gateway.Spec)
 	}
 
