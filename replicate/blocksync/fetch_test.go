@@ -22,6 +22,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // fastLink is a connection on which every read asks for stored frames.
 type fastLink struct {
 	*pointtest.Provider

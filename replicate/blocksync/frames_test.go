@@ -13,6 +13,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // A reply either fails or sets every byte, so that nothing of a reused buffer remains.
 func FuzzDecodeReply(f *testing.F) {
 	block := bytes.Repeat([]byte("text"), leaf.BlockSize/4)

@@ -15,6 +15,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // StoredFrames calls visit, in order, for stored frames that consist of exactly count consecutive
 // blocks of a list, from its position first on. It may leave out any frame. body is valid only
 // during the call. After an error, none of the frames is used.

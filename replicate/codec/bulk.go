@@ -13,6 +13,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // Whole slots of new large data can be sent in bulk packs instead of wire packs. Each slot is
 // compressed by itself, and a node stores the result as it is. The slots are not searched for short
 // copies and are not part of the results stream, which costs bytes on the link. The node verifies

@@ -8,6 +8,8 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // minDeflate is the size in bytes below which a column is not compressed.
 const minDeflate = 24
 

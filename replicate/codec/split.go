@@ -8,6 +8,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // A split column is an S2 block that is split into streams of similar bytes, each of which is
 // Huffman coded. This is a third faster than zstd's fastest level, with nearly the same size.
 const (

@@ -6,6 +6,8 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // ratioPiece is the size in bytes of each of the two samples that sampleRatio compresses.
 const ratioPiece = 4 << 10
 

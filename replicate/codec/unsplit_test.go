@@ -10,6 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // blockOf assembles a block of n bytes from streams element by element, as the format describes.
 func blockOf(n int, streams [numStreams][]byte) []byte {
 	b := binary.AppendUvarint(nil, uint64(n))

@@ -13,6 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 // coders returns the zstd encoder and decoder that all stores in the process share. Their EncodeAll
 // and DecodeAll methods are safe for concurrent use.
 var coders = sync.OnceValue(func() (c struct {

@@ -10,6 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
+//lint:file-ignore SA1019 The stored and transmitted formats use S2, which its library deprecates.
+
 const (
 	frameVersionDeltas = 3  // 2 is guardVersion
 	deltaHead          = 10 // leaf of the base, length
