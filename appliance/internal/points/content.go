@@ -42,6 +42,10 @@ func NewReader(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner)
 // that is killed thus expires.
 const readingKept = time.Minute
 
+// readingsSoftMax is the number of pinned points from which finished exports give up their pins at
+// once. A script that exports by time could otherwise pin all assembled points of a group.
+const readingsSoftMax = 64
+
 // pointContent is a volume at a point for the admin port.
 type pointContent struct {
 	target.Device
@@ -95,6 +99,10 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		key += "/" + string(info.GetPoint().GetDigest())
 	}
 
+	if s.readings.count() >= readingsSoftMax {
+		s.readings.dropExported()
+	}
+
 	r, err := s.readings.get(key, func() (*reading, error) {
 		d, info, err := s.volumeAt(ctx, group, point, volume)
 		if err != nil {
@@ -138,6 +146,13 @@ func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, 
 
 	r.touch()
 	return r, nil
+}
+
+// count returns the number of pinned points.
+func (x *readings) count() int {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.open)
 }
 
 // armLocked schedules a call of end for r.
