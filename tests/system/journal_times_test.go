@@ -119,7 +119,7 @@ func (m *timesModel) overwrite() journalSecond {
 }
 
 // check exports each second, and returns how often each answer was printed. An owed second must be
-// exact, unless the status has reported a loss.
+// exact, unless the node has reported a loss.
 func (m *timesModel) check(lossReported bool) (answers map[string]int) {
 	answers = map[string]int{}
 	file := filepath.Join(m.t.TempDir(), "v.raw")
@@ -217,7 +217,7 @@ func TestJournalTimes(t *testing.T) {
 	m.check(true)
 }
 
-// fillNode takes the node's free space until the status reports that the journal was shortened.
+// fillNode takes the node's free space until an event reports that the journal was shortened.
 func (m *timesModel) fillNode(data string) {
 	var disk syscall.Statfs_t
 	m.must(syscall.Statfs(data, &disk))
@@ -227,7 +227,7 @@ func (m *timesModel) fillNode(data string) {
 
 	resize(disk.Blocks - disk.Bfree + 256)
 	testenv.Until(m.t, "the loss is reported", func() bool {
-		return strings.Contains(m.weir(m.c.nodes["p1"], "status"), "has removed a part of the journal")
+		return strings.Contains(m.c.nodes["p1"].LogTail(), "event=journal.shortened")
 	})
 	resize(disk.Blocks)
 }

@@ -91,7 +91,7 @@ func (x comparison) date(st *meta.State, c *chain.Commit, firstWrite int64) dati
 
 	// A clock that seems behind may be right, on a slow link. The error of a clock that is ahead is
 	// not known, because the delay hides a part of it.
-	d.first.NotAfter = firstWrite + max(d.shift, 0)
+	d.first.NotAfter = firstWrite + max(min(x.behind, x.behindBefore, d.shift), 0)
 	if least := min(x.behind, x.behindBefore, 0); least >= -tolerance {
 		d.first.NotBefore = firstWrite + least
 	}
