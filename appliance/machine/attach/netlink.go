@@ -115,6 +115,12 @@ func (k *kernel) resize(d *attached, size int64) error {
 	return k.reconfigure(d, func(e *netlink.AttributeEncoder) { e.Uint64(attrSize, uint64(size)) })
 }
 
+// setReconnect sets how long the requests of d wait for a connection. Requests that already wait
+// keep their limit.
+func (k *kernel) setReconnect(d *attached, wait time.Duration) error {
+	return k.reconfigure(d, func(e *netlink.AttributeEncoder) { e.Uint64(attrDeadConn, uint64(wait/time.Second)) })
+}
+
 // disconnectOnClose has the kernel detach d when its last user closes it.
 func (k *kernel) disconnectOnClose(d *attached) error {
 	return k.reconfigure(d, func(e *netlink.AttributeEncoder) { e.Uint64(attrClientFlags, flagDisconnectOnClose) })

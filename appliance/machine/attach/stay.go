@@ -77,6 +77,8 @@ type supervisor struct {
 	device  *attached // nil until there is one
 	missing int       // upper bound of the device's broken connections
 	problem string    // the last failure that was logged; empty if the last attempt succeeded
+
+	resizeWaits bool // the log already says that a resize waits for a flush
 }
 
 func (s *supervisor) run(ctx context.Context, index int, ready func(Device) error) error {
@@ -158,19 +160,27 @@ func (s *supervisor) maintain(ctx context.Context, retry backoff.Policy) error {
 			return err
 		}
 
-		broken, err := s.events.awaitBroken(s.device.index, wait)
-		if errors.Is(err, unix.ENOBUFS) { // notifications were dropped
-			broken = s.device.Connections
-		} else if err != nil {
-			return fmt.Errorf("watch of %s: %w", s.device.Path, err)
-		}
-
-		if broken > 0 {
-			s.log.Warn("a connection has broken")
-			s.missing = min(s.missing+broken, s.device.Connections)
+		if err := s.countBroken(wait); err != nil {
+			return err
 		}
 	}
 
+	return nil
+}
+
+// countBroken waits for broken connections, at most for the given time, and adds them to missing.
+func (s *supervisor) countBroken(wait time.Duration) error {
+	broken, err := s.events.awaitBroken(s.device.index, wait)
+	if errors.Is(err, unix.ENOBUFS) { // notifications were dropped
+		broken = s.device.Connections
+	} else if err != nil {
+		return fmt.Errorf("watch of %s: %w", s.device.Path, err)
+	}
+
+	if broken > 0 {
+		s.log.Warn("a connection has broken")
+		s.missing = min(s.missing+broken, s.device.Connections)
+	}
 	return nil
 }
 
@@ -197,7 +207,7 @@ func (s *supervisor) repair(ctx context.Context) error {
 		s.missing--
 	}
 
-	return s.grow(info)
+	return s.grow(ctx, info)
 }
 
 // reconnect offers the device one new connection. The kernel drops it if none is broken.
@@ -214,22 +224,6 @@ func (s *supervisor) reconnect(ctx context.Context) error {
 	if err := s.commands.reconnect(s.device, socket); err != nil {
 		return fmt.Errorf("reconnect %s: %w", s.device.Path, err)
 	}
-	return nil
-}
-
-// grow gives the device the size of the export. It must follow the reconnection, because the kernel
-// may wait for pending requests.
-func (s *supervisor) grow(info client.Info) error {
-	// A server without identities may refuse requests beyond the size at which a connection was
-	// opened.
-	if info.Size <= s.device.Size || contentOf(info) == "" {
-		return nil
-	}
-	if err := s.commands.resize(s.device, info.Size); err != nil {
-		return fmt.Errorf("resize %s: %w", s.device.Path, err)
-	}
-	s.device.Size = info.Size
-	s.log.Info("the device has grown", "bytes", info.Size)
 	return nil
 }
 
