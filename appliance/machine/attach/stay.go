@@ -35,7 +35,8 @@ func (e unavailableError) Unwrap() error { return e.error }
 // export.
 //
 // Stay never connects a device to other content than it was attached to. It keeps trying instead,
-// and logs the reason. The device remains when Stay returns.
+// and logs the reason. The device remains when Stay returns, except that Stay disconnects it if an
+// unavailable server holds up the computer's shutdown.
 func Stay(ctx context.Context, opt Options, log *slog.Logger, ready func(Device) error) error {
 	index, err := opt.check()
 	if err != nil {
@@ -61,7 +62,7 @@ func Stay(ctx context.Context, opt Options, log *slog.Logger, ready func(Device)
 
 	s := &supervisor{opt: opt, commands: commands, events: events, log: log.With("export", opt.Export)}
 	err = s.run(ctx, index, ready)
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || errors.Is(err, errAbandoned) {
 		return nil
 	}
 	return err
@@ -78,6 +79,7 @@ type supervisor struct {
 	missing int       // upper bound of the device's broken connections
 	problem string    // the last failure that was logged; empty if the last attempt succeeded
 
+	outage      outage
 	resizeWaits bool // the log already says that a resize waits for a flush
 }
 
@@ -159,7 +161,9 @@ func (s *supervisor) maintain(ctx context.Context, retry backoff.Policy) error {
 		if err := s.report(ctx, err); err != nil {
 			return err
 		}
-
+		if err := s.limitShutdown(ctx, err); err != nil {
+			return err
+		}
 		if err := s.countBroken(wait); err != nil {
 			return err
 		}

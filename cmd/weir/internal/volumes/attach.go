@@ -152,14 +152,19 @@ func attachError(err error) error {
 }
 
 func detachCommand() *cobra.Command {
-	var force, whenUnused bool
+	var force, whenUnused, atStop bool
 	c := &cobra.Command{
 		Use:   "detach /dev/nbdN",
 		Short: "Remove a block device that weir volume attach created on this host",
 		Args:  cobra.ExactArgs(1),
 		Long:  "The command flushes all writes to the device first. It refuses a device that is mounted.",
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) error {
 			switch {
+			case atStop && (force || whenUnused):
+				return fmt.Errorf("%w: --at-stop excludes --force and --when-unused", exit.ErrUsage)
+			case atStop:
+				log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+				return attachError(attach.DetachAtStop(c.Context(), args[0], log))
 			case whenUnused && force:
 				return fmt.Errorf("%w: --force and --when-unused exclude each other", exit.ErrUsage)
 			case whenUnused:
@@ -171,6 +176,8 @@ func detachCommand() *cobra.Command {
 
 	c.Flags().BoolVar(&force, "force", false, "detach the device even if it is mounted; unwritten data is lost")
 	c.Flags().BoolVar(&whenUnused, "when-unused", false, "return at once, and let the kernel detach the device when it is neither mounted nor open")
+	c.Flags().BoolVar(&atStop, "at-stop", false,
+		"like --when-unused; but during a shutdown, wait up to 10 minutes for the device's users, unmount it, and detach it")
 	return c
 }
 
