@@ -158,7 +158,7 @@ iscsiadm -m node --logoutall=all >/dev/null
 	if err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, script.String())
 	}
-	if strings.Count(out, "wrote over iSCSI") != 3 || !strings.Contains(out, "sessions: 4") {
+	if strings.Count(out, "wrote over iSCSI") != 3 || !strings.Contains(out, "sessions: 3") {
 		t.Errorf("the guest said:\n%s", out)
 	}
 }

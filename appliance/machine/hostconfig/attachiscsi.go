@@ -83,7 +83,7 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		"iscsicli RemoveTarget " + name,
 	}
 
-	connect := "Connect-IscsiTarget -NodeAddress " + name + " -IsPersistent $true"
+	connect := "Connect-IscsiTarget -NodeAddress " + name + fmt.Sprintf(" -IsPersistent $%t", !a.isPoint)
 	if a.user != "" {
 		r.On += "; Windows accepts only secrets of 12 to 16 characters"
 		r.SaveSecret = "Set-Content -Value 'SECRET' -LiteralPath " + shell.PowerShell(a.user+".secret")

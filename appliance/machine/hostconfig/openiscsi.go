@@ -32,8 +32,16 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		set("session.auth.password_in", secretFromFile(a.gateway))
 	}
 
+	// A point may be gone at the next boot. Some distributions make every new record automatic.
+	if a.isPoint {
+		set("startup", "manual")
+	}
+
 	r.Lines = append(r.Lines, node+" --login")
-	set("startup", "automatic")
+	if !a.isPoint {
+		set("startup", "automatic")
+	}
+
 	a.addFileSystem(&r, awaitPath("disk", iqn, u))
 
 	if a.outdated { // the logout fails the requests for which umount would wait
