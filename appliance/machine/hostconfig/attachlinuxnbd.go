@@ -25,15 +25,21 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+a.export, "GATEWAY="+gateway) + " > " + settings}
 	force := shell.Join("weir", "volume", "detach", "--force", disk) // ends the requests that wait for the gateway
 	r.Detach = []string{"# If the gateway is lost, remove the # from the next line.", "# " + force, "umount " + dir}
+	start := []string{
+		"# The last command waits for the gateway. If it does not return, this shows why in another terminal:",
+		"#   journalctl -u " + unit,
+		"systemctl restart " + unit,
+	}
 
 	if a.isPoint { // it may be gone at the next boot
-		r.Lines = append(r.Lines, "systemctl restart "+unit)
+		r.Lines = append(r.Lines, start...)
 		r.Mount = []string{"mkdir -p " + dir + " && mount " + disk + " " + dir}
 		r.Detach = append(r.Detach, "systemctl stop "+unit, "rm "+settings)
 		return r
 	}
 
-	r.Lines = append(r.Lines, "systemctl enable "+unit, "systemctl restart "+unit)
+	r.Lines = append(r.Lines, "systemctl enable "+unit)
+	r.Lines = append(r.Lines, start...)
 	if a.isEmpty { // the command may be run again later, so it leaves a disk alone on which blkid recognizes anything
 		r.Format = []string{"blkid -p " + disk + " || mkfs.ext4 " + disk}
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
+// loginNote precedes the login, which takes two minutes to fail if nothing answers.
+const loginNote = "# If the login waits, check the address and the firewall. If it is refused, the gateway's events say why."
+
 func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	node := iscsiNodes(iqn) + " -p " + shell.Word(u.Host)
 	r := api.AttachRecipe{
@@ -37,19 +40,22 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		set("startup", "manual")
 	}
 
-	r.Lines = append(r.Lines, node+" --login")
+	r.Lines = append(r.Lines, loginNote, node+" --login")
 	if !a.isPoint {
 		set("startup", "automatic")
 	}
 
+	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
 	a.addFileSystem(&r, awaitPath("disk", iqn, u))
 
+	logout := iscsiNodes(iqn) + " --logout"
+	deleteRecords := iscsiNodes(iqn) + " -o delete"
 	if a.outdated { // the logout fails the requests for which umount would wait
-		r.Detach = []string{iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete", a.otherMountsNote(), a.unmount()}
+		r.Detach = []string{stopLoginUnit(iqn), logout, deleteRecords, a.otherMountsNote(), a.unmount()}
 		return r
 	}
 
-	r.Detach = []string{a.otherMountsNote(), a.unmount() + " && " + iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete"}
+	r.Detach = []string{stopLoginUnit(iqn), a.otherMountsNote(), a.unmount() + " && " + logout, deleteRecords}
 	return r
 }
 
@@ -102,7 +108,7 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 	anyPath := `"$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
 	a.addFileSystem(&r, findMap+"; disk=/dev/mapper/$map")
-	r.Detach = []string{findMap}
+	r.Detach = []string{stopLoginUnit(iqn), findMap}
 
 	if a.outdated {
 		r.Detach = append(r.Detach, `multipathd disablequeueing map "$map"`)
