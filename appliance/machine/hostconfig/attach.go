@@ -132,16 +132,6 @@ func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
 	return append(out, a.linuxOverNBD(frontend))
 }
 
-// addFileSystem adds the commands for a file system on Linux. findDisk sets the shell variable
-// disk.
-func (a *attachment) addFileSystem(r *api.AttachRecipe, findDisk string) {
-	if a.isEmpty { // the commands may be run again later, so they leave a disk alone on which blkid recognizes anything
-		r.Format = []string{findDisk, `blkid -p "$disk" || mkfs.ext4 "$disk"`}
-	}
-	dir := shell.Word("/mnt/" + a.export)
-	r.Mount = []string{findDisk, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
-}
-
 // qemu returns the QEMU options. With them, requests wait while the gateway restarts.
 func (a *attachment) qemu(uri string, tls bool) api.AttachRecipe {
 	r := api.AttachRecipe{ID: "qemu", On: "QEMU, as options of its command line", Detach: a.detachFromQEMU()}

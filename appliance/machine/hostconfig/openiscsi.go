@@ -46,7 +46,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	}
 
 	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
-	a.addFileSystem(&r, awaitPath("disk", iqn, u))
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-"})
 
 	logout := iscsiNodes(iqn) + " --logout"
 	deleteRecords := iscsiNodes(iqn) + " -o delete"
@@ -56,6 +56,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	}
 
 	r.Detach = []string{stopLoginUnit(iqn), a.otherMountsNote(), a.unmount() + " && " + logout, deleteRecords}
+	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
 	return r
 }
 
@@ -80,7 +81,7 @@ func (a *attachment) otherMountsNote() string {
 	if a.outdated {
 		return "# Requests now fail. Stop the programs that use the disk. If it is mounted elsewhere or has active LVM volumes, release those."
 	}
-	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. Remove it from /etc/fstab."
+	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. Remove your own lines for it from /etc/fstab."
 }
 
 // multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
@@ -107,7 +108,7 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 
 	anyPath := `"$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
-	a.addFileSystem(&r, findMap+"; disk=/dev/mapper/$map")
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPrefix: "dm-uuid-mpath-"})
 	r.Detach = []string{stopLoginUnit(iqn), findMap}
 
 	if a.outdated {
@@ -120,5 +121,6 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 	logout := iscsiNodes(iqn) + " --logout"
 	release := strings.Join([]string{a.unmount(), removeMap, logout}, " && ")
 	r.Detach = append(r.Detach, a.otherMountsNote(), release, iscsiNodes(iqn)+" -o delete")
+	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
 	return r
 }

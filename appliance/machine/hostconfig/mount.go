@@ -1,0 +1,52 @@
+package hostconfig
+
+import (
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// scsiDisk says how a Linux host finds a volume that it has attached over iSCSI.
+type scsiDisk struct {
+	iqn      string
+	find     string // commands that set the shell variable disk
+	idPrefix string // the start of the name in /dev/disk/by-id that has the volume's identity
+}
+
+// addFileSystem adds the commands for a file system on Linux.
+func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
+	if a.isEmpty { // the commands may be run again later, so they leave a disk alone on which blkid recognizes anything
+		r.Format = []string{d.find, `blkid -p "$disk" || mkfs.ext4 "$disk"`}
+	}
+
+	dir := shell.Word("/mnt/" + a.export)
+	if a.isPoint {
+		r.Mount = []string{d.find, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
+		return
+	}
+
+	// The file system's UUID would also match every point and clone of the volume.
+	entry := "/mnt/" + a.export + " auto _netdev,nofail,x-systemd.device-timeout=0,x-systemd.after=" + loginUnitOf(d.iqn) + " 0 0"
+	r.Mount = []string{
+		d.find,
+		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") + ` -samefile "$disk" | head -n 1)`,
+		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" ` + shell.Word(entry) + " >> /etc/fstab",
+		withSystemd("systemctl daemon-reload"),
+		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; if multipathd has taken the disk, use the steps for dm-multipath}"`,
+	}
+}
+
+// removeFstabEntry returns the commands that remove the line that addFileSystem has added. The
+// line of an outdated volume stays, because the volume has the same identity at its new gateway.
+func (a *attachment) removeFstabEntry(iqn string) []string {
+	if a.isPoint || a.outdated {
+		return nil
+	}
+
+	pattern := strings.ReplaceAll(loginUnitOf(iqn), ".", `\.`)
+	return []string{
+		"[ ! -e /etc/fstab ] || sed -i " + shell.Word("/"+pattern+"/d") + " /etc/fstab",
+		withSystemd("systemctl daemon-reload"),
+	}
+}
