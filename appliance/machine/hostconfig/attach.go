@@ -35,12 +35,22 @@ func AttachServedVolume(v api.ServedVolume) api.AttachSteps {
 // export name is VOLUME@POINT, and targetSuffix is the text that the gateway appends to the
 // volume's iSCSI target name for that point.
 func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
+	a := attachment{export: export, isPoint: true, readOnly: true, blockSize: v.BlockSize}
+	return a.pointInstructions(targetSuffix, v, access)
+}
+
+// AttachWritableClone is like AttachPoint for a clone that accepts writes.
+func AttachWritableClone(export, targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
 	a := attachment{export: export, isPoint: true, blockSize: v.BlockSize}
+	return a.pointInstructions(targetSuffix, v, access)
+}
+
+func (a *attachment) pointInstructions(targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
 	iscsi := v.Attach.ISCSI
 	if iscsi != "" {
 		iscsi = strings.TrimSuffix(iscsi, "/0") + targetSuffix + "/0"
 	}
-	return a.instructions(withExport(v.Attach.NBD, export), iscsi, access)
+	return a.instructions(withExport(v.Attach.NBD, a.export), iscsi, access)
 }
 
 func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.AttachSteps {
@@ -87,7 +97,8 @@ func withExport(uri, export string) string {
 // attachment holds the details that the recipes need besides the address.
 type attachment struct {
 	export    string // VOLUME or VOLUME@POINT
-	isPoint   bool   // the export is a recovery point
+	isPoint   bool   // the export is a recovery point or a clone
+	readOnly  bool   // the export refuses writes
 	isEmpty   bool   // the volume is known to hold no data
 	elsewhere bool   // Detach is for a gateway whose address is not known
 	outdated  bool   // that gateway is lost or outdated
@@ -177,7 +188,7 @@ func (a *attachment) libvirt(uri string, tls bool) api.AttachRecipe {
 
 func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) api.AttachRecipe {
 	d.Driver.Discard = "unmap"
-	if a.isPoint {
+	if a.readOnly {
 		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
 

@@ -16,7 +16,7 @@ func TestDiskForLibvirtIsValid(t *testing.T) {
 	testenv.Need(t, "xmllint")
 
 	for _, uri := range []string{"nbd://10.0.0.5:10809/v", "nbds://gw.example:1/v", "nbd+unix:///v?socket=/run/a%20b%26c"} {
-		w := attachment{export: "v@p", isPoint: true, blockSize: 4096}
+		w := attachment{export: "v@p", isPoint: true, readOnly: true, blockSize: 4096}
 		recipe := w.libvirt(uri, strings.HasPrefix(uri, "nbds"))
 		if !strings.Contains(recipe.On, "libvirt 9.2 or later") {
 			t.Errorf("the instructions do not say what to do with an older libvirt: %s", recipe.On)

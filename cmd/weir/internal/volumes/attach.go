@@ -201,10 +201,30 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 	if stepsErr == nil { // older daemons lack the call
 		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
-	if isPoint {
-		return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+	if !isPoint {
+		return hostconfig.AttachVolume(args[0], v, access), nil
 	}
-	return hostconfig.AttachVolume(args[0], v, access), nil
+
+	clones, err := d.Clones(c.Context())
+	if err != nil {
+		return api.AttachSteps{}, err
+	}
+	if isWritableClone(clones, args[0]) {
+		return hostconfig.AttachWritableClone(args[0], appliance.PointInTarget(point), v, access), nil
+	}
+	return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+}
+
+// isWritableClone reports whether one of the clones serves the export, and accepts writes.
+func isWritableClone(clones []api.Clone, export string) bool {
+	for _, clone := range clones {
+		for _, v := range clone.Volumes {
+			if v.Export == export {
+				return !clone.ReadOnly
+			}
+		}
+	}
+	return false
 }
 
 func showInstructions(p *output.Printer, in api.AttachSteps) {
