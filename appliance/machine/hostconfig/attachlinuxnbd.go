@@ -33,7 +33,10 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 
 	if a.isPoint { // it may be gone at the next boot
 		r.Lines = append(r.Lines, start...)
-		r.Mount = []string{"mkdir -p " + dir + " && mount " + disk + " " + dir}
+		r.Mount = a.mountPoint("disk="+disk, dir)
+		if a.readOnly {
+			r.Detach = append(r.Detach, a.removeOverlay())
+		}
 		r.Detach = append(r.Detach, "systemctl stop "+unit, "rm "+settings)
 		return r
 	}

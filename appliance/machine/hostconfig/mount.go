@@ -22,7 +22,7 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 
 	dir := shell.Word("/mnt/" + a.export)
 	if a.isPoint {
-		r.Mount = []string{d.find, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
+		r.Mount = a.mountPoint(d.find, dir)
 		return
 	}
 
@@ -35,6 +35,36 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 		withSystemd("systemctl daemon-reload"),
 		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; if multipathd has taken the disk, use the steps for dm-multipath}"`,
 	}
+}
+
+// mountPoint returns the commands that mount a point or a clone until the next boot. findDisk sets
+// the shell variable disk, and dir is quoted.
+//
+// A file system that was mounted at the time of the point must replay its journal, which needs a
+// writable disk. Options such as noload would hide the latest synced files. A read-only export
+// therefore gets a snapshot device, which keeps the replayed blocks in an unlinked sparse file.
+func (a *attachment) mountPoint(findDisk, dir string) []string {
+	if !a.readOnly {
+		return []string{findDisk, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
+	}
+
+	return []string{
+		findDisk,
+		"# The file system must replay its journal. These commands keep those writes in a temporary file on this host.",
+		`file=$(mktemp -p /var/tmp); truncate -s 4G "$file"; loop=$(losetup --find --show "$file"); rm "$file"`,
+		"dmsetup create " + a.overlayName() + ` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; losetup --detach "$loop"`,
+		"mkdir -p " + dir + " && mount -o ro /dev/mapper/" + a.overlayName() + " " + dir,
+	}
+}
+
+// overlayName returns the name of the snapshot device of mountPoint. It needs no quoting.
+func (a *attachment) overlayName() string {
+	return "weir-" + notInUnitName.ReplaceAllString(a.export, "_")
+}
+
+// removeOverlay returns a command that succeeds if that device does not exist any more.
+func (a *attachment) removeOverlay() string {
+	return "{ [ ! -e /dev/mapper/" + a.overlayName() + " ] || dmsetup remove --retry " + a.overlayName() + "; }"
 }
 
 // removeFstabEntry returns the commands that remove the line that addFileSystem has added. The

@@ -74,7 +74,11 @@ func awaitPath(variable, iqn string, u *url.URL) string {
 // the volume.
 func (a *attachment) unmount() string {
 	dir := shell.Word("/mnt/" + a.export)
-	return "{ ! grep -qF " + shell.Word(" /mnt/"+a.export+" ") + " /proc/mounts || umount " + dir + "; }"
+	command := "{ ! grep -qF " + shell.Word(" /mnt/"+a.export+" ") + " /proc/mounts || umount " + dir + "; }"
+	if a.readOnly {
+		command += " && " + a.removeOverlay()
+	}
+	return command
 }
 
 func (a *attachment) otherMountsNote() string {
