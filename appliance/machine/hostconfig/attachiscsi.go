@@ -68,6 +68,7 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 	name := shell.PowerShell(iqn)
 	sessions := "Get-IscsiSession | Where-Object TargetNodeAddress -eq " + name
 	r := api.AttachRecipe{ID: "windows", On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote()}
+	r.On += "; Windows removes the disk after 60 seconds without the gateway, unless you raise MaxRequestHoldTime"
 
 	// PowerShell cannot add a static target, and QAddTarget takes no port. T keeps the target after
 	// a restart, and * selects a default.
@@ -76,9 +77,18 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		fmt.Sprintf("iscsicli AddTarget %s * %s %s 0 T * * * * * * * * * 0", name, shell.PowerShell(u.Hostname()), u.Port()),
 	}
 
+	// Under the default policy of Windows Server, a shared disk arrives offline and read-only.
+	r.Mount = []string{sessions + " | Get-Disk | Set-Disk -IsOffline $false"}
+	if !a.readOnly {
+		r.Mount = append(r.Mount, sessions+" | Get-Disk | Set-Disk -IsReadOnly $false")
+	}
+
+	// Unregister-IscsiSession would need a session, and there is none if the gateway is lost.
+	logins := `Get-CimInstance -Namespace root\wmi -ClassName MSiSCSIInitiator_PersistentLoginClass | Where-Object TargetName -eq ` + name
 	r.Detach = []string{
 		sessions + " | Get-Disk | Set-Disk -IsOffline $true",
-		sessions + " | Unregister-IscsiSession",
+		logins + " | ForEach-Object { iscsicli RemovePersistentTarget" +
+			" $_.InitiatorInstance $_.TargetName $_.InitiatorPortNumber $_.TargetPortal.Address $_.TargetPortal.Port }",
 		"Disconnect-IscsiTarget -NodeAddress " + name + " -Confirm:$false",
 		"iscsicli RemoveTarget " + name,
 	}
