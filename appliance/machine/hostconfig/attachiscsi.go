@@ -56,12 +56,10 @@ func (a *attachment) saveSecret() string {
 	return "(umask 077; echo SECRET > " + shell.Word(a.user+".secret") + ")"
 }
 
-// secretFromFile returns a shell word that expands to the user's secret.
+// secretFromFile returns a shell word that expands to the user's secret. Like the gateway, it drops
+// the carriage return of a file from Windows.
 func secretFromFile(user string) string {
-	if strings.HasPrefix(user, "-") { // cat would take it for an option
-		user = "./" + user
-	}
-	return `"$(cat ` + shell.Word(user+".secret") + `)"`
+	return `"$(tr -d '\r' < ` + shell.Word(user+".secret") + `)"`
 }
 
 func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
