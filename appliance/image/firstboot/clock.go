@@ -2,7 +2,6 @@ package firstboot
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -96,18 +95,33 @@ func (m *Machine) ReplaceTimeServers(ctx context.Context, servers []string) erro
 // servers.
 func (m *Machine) applyTimeServers(ctx context.Context, s *Settings) error {
 	path := filepath.Join(m.Root, timesyncPath)
-	text := ""
+
+	// A domain controller without an outside source exceeds the default root distance of 5 seconds.
+	// The setting also applies to the servers that DHCP names.
+	text := "[Time]\nRootDistanceMaxSec=30\n"
 	if len(s.NTP) > 0 {
-		text = "[Time]\nNTP=" + strings.Join(strings.Fields(strings.Join(s.NTP, " ")), " ") + "\n" // the zone of an address may contain line ends
+		servers := strings.Fields(strings.Join(s.NTP, " ")) // the zone of an address may contain line ends
+		text += "NTP=" + strings.Join(servers, " ") + "\n"
 	}
-	if old, _ := os.ReadFile(path); string(old) == text {
+
+	old, _ := os.ReadFile(path)
+	if string(old) == text {
 		return nil
 	}
+
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(path, []byte(text), 0o644), os.Chmod(path, 0o644)); err != nil { // timesyncd is not root
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		return err
+	}
+	if err := os.Chmod(path, 0o644); err != nil { // timesyncd is not root
+		return err
+	}
+
+	// The first file of a boot has no servers to replace.
+	if len(old) == 0 && len(s.NTP) == 0 {
+		return nil
 	}
 
 	// At boot, the service starts after this program, which therefore must not wait for it.

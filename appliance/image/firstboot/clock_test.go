@@ -72,7 +72,7 @@ func TestReplaceTimeServers(t *testing.T) {
 	reported("after a response", false)
 
 	must(t, b.ReplaceTimeServers(t.Context(), nil))
-	if text := b.read(t, timesyncPath); text != "" || len(b.Clock().TimeServers) > 0 {
+	if text := b.read(t, timesyncPath); strings.Contains(text, "NTP=") || len(b.Clock().TimeServers) > 0 {
 		t.Errorf("after their removal, the time servers are %q, and the file has %q", b.Clock().TimeServers, text)
 	}
 }

@@ -158,7 +158,7 @@ func TestSetup(t *testing.T) {
 		t.Errorf("network %s", got)
 	}
 
-	b.contains(t, timesyncPath, "[Time]\nNTP=10.0.0.2 ntp.example\n")
+	b.contains(t, timesyncPath, "[Time]\nRootDistanceMaxSec=30\nNTP=10.0.0.2 ntp.example\n")
 	if got := b.read(t, "etc/hostname"); got != "gw1\n" {
 		t.Errorf("hostname %q", got)
 	}
