@@ -56,10 +56,11 @@ func (a *attachment) saveSecret() string {
 	return "(umask 077; echo SECRET > " + shell.Word(a.user+".secret") + ")"
 }
 
-// secretFromFile returns a shell word that expands to the user's secret. Like the gateway, it drops
-// the carriage return of a file from Windows.
+// secretFromFile returns a shell word that expands to the user's secret, which is printable ASCII.
+// Like the gateway, it drops what Windows adds to a file: carriage returns, a byte order mark, and
+// the zero bytes of UTF-16.
 func secretFromFile(user string) string {
-	return `"$(tr -d '\r' < ` + shell.Word(user+".secret") + `)"`
+	return `"$(LC_ALL=C tr -cd ' -~' < ` + shell.Word(user+".secret") + `)"`
 }
 
 func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
