@@ -15,8 +15,11 @@ const loginUnitPath = "/etc/systemd/system/weir-login@.service"
 //
 // The distribution's unit also does not log out at a shutdown if it has failed or had nothing to do
 // at boot, and it has no order with a gateway on the same computer. This unit stops after the
-// users' sessions, and before the network and the gateway. It asks systemd for the unmounts, so
-// that they wait for the services that depend on them. Outside a shutdown, stopping it does nothing.
+// users' sessions, and before the network and the gateway. Outside a shutdown, stopping it does
+// nothing.
+//
+// The unit leaves a _netdev mount to systemd, which first stops the services that depend on it.
+// systemd takes any other mount for a local one, and would unmount it only after this unit.
 var loginUnit = [][]string{
 	{
 		"[Unit]",
@@ -39,7 +42,9 @@ var loginUnit = [][]string{
 	{`ExecStart=/bin/sh -c "while :; do iscsiadm -m node -T %i --login; case $$? in 0|15|21) exit 0;; esac; sleep 5; done"`},
 	{
 		`ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; ` +
-			`while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do systemctl stop $$dirs; sleep 1; done; ` +
+			`while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do ` +
+			`for dir in $$dirs; do findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir || umount $$dir; done; ` +
+			`sleep 1; done; ` +
 			`sync; iscsiadm -m node -T %i --logout"`,
 	},
 }
