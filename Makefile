@@ -118,12 +118,13 @@ test-full: next-clients ## run the linters and every test at full length; contin
 	$(MAKE) vet analyze
 	$(RUNNER) -full -resume
 
-test-vm: build next-clients image ## test dm-multipath, power failures, the appliance in VMs, the package on a minimal Debian, and KVM
+test-vm: build next-clients image ## test dm-multipath, power failures, the shutdown and boot of hosts, the appliance in VMs, the package on a minimal Debian, and KVM
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI|ProtectServerUnderFaults' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 180m ./tests/image -run . -image=$(abspath $(IMAGE))
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 70m ./tests/packaged -run UnderKVM -kvm
+	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 130m ./tests/packaged -run HostSituations -situations .
 
 bench: build packages ## measure the tables of docs/benchmarks.md, or only those of BENCH_JOBS; needs root and an idle computer
 	tests/install.sh tests/bench/packages.txt

@@ -18,6 +18,9 @@ var kvmRootScript string
 //go:embed plainroot.sh
 var plainRootScript string
 
+//go:embed attachingroot.sh
+var attachingRootScript string
+
 // HostRoot returns the root directory of a Debian 12 libvirt host, which the caller must not
 // change. It installs one in cache if there is none yet, which needs root and mmdebstrap.
 func HostRoot(ctx context.Context, cache string) (string, error) {
@@ -33,6 +36,11 @@ func KVMHostRoot(ctx context.Context, cache string) (string, error) {
 // and multipath-tools.
 func PlainRoot(ctx context.Context, cache string) (string, error) {
 	return installRoot(ctx, cache, plainRootScript)
+}
+
+// AttachingRoot is like PlainRoot, for a Debian 13 with ifupdown.
+func AttachingRoot(ctx context.Context, cache string) (string, error) {
+	return installRoot(ctx, cache, attachingRootScript)
 }
 
 func installRoot(ctx context.Context, cache, script string) (string, error) {

@@ -3,5 +3,6 @@
 //
 // Each host is a container with a fresh Debian 12, and can reach only the other hosts. Attaching a
 // volume and AppArmor need a kernel of their own, so two tests boot the same Debian in an emulated
-// guest. Another has two emulated hosts with Debian 13, AppArmor and KVM.
+// guest. Another has two emulated hosts with Debian 13, AppArmor and KVM, and TestHostSituations
+// boots and shuts down an emulated Debian 13 that has volumes mounted.
 package packaged
