@@ -56,7 +56,7 @@ func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same r
 	defer lock.Close()
 
 	opt := pairing.Options(cfg, Version(), log, func(level, kind, text string) {
-		daemon.Publish(same.journal, log, api.Event{Level: level, Kind: kind, Text: text})
+		daemon.Publish(same.eventLog, log, api.Event{Level: level, Kind: kind, Text: text})
 	})
 
 	setup, err := pairing.ConfiguredSetup(cfg, opt)
@@ -220,7 +220,9 @@ func (s pairedGateway) EnterPair() error {
 // ListenAt implements pair.Gateway.
 func (s pairedGateway) ListenAt(service netip.Addr) error {
 	wasOpen := len(s.Addresses().OpenToOthers()) > 0
-	if err := errors.Join(s.frontends.ListenAt(service), s.adminPort.ListenAt(service)); err != nil {
+	frontendsErr := s.frontends.ListenAt(service)
+	adminErr := s.adminPort.ListenAt(service)
+	if err := errors.Join(frontendsErr, adminErr); err != nil {
 		return err
 	}
 	if !wasOpen {

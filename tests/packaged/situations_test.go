@@ -120,7 +120,6 @@ func powerOffWithoutGateway(a *attachedHost) {
 
 	a.gateway.run(a.forEach(`weir snapshot create %[1]s@away-%[1]s; weir snapshot export %[1]s@away-%[1]s /root/image
 		e2fsck -p /root/image; debugfs -R "cat /earlier" /root/image | grep -x synced; rm /root/image`))
-	a.t.Logf("the host's log:\n%s", log)
 }
 
 // bootBeforeGateway starts the gateway after open-iscsi's own unit has given up. That unit then does

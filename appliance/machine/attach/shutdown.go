@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/nbd/client"
 )
 
 // The limits of a shutdown. docs/reference/attach.md states them, and TimeoutStopSec of
@@ -32,19 +33,36 @@ func shuttingDown(ctx context.Context) bool {
 type outage struct {
 	since      time.Time // zero if the server is available
 	inShutdown time.Time // when the period was first seen during a shutdown
+	broken     bool      // a connection has broken since the last successful repair
+}
+
+// record notes the result of a repair, and reports whether the server is unavailable. A refusal of
+// new connections alone does not count, because the existing ones may work, as after a restart of
+// the service on a Unix socket.
+func (o *outage) record(attempt error) bool {
+	if attempt == nil {
+		*o = outage{}
+		return false
+	}
+
+	_, refused := errors.AsType[*client.OptionError](attempt)
+	if refused && !o.broken {
+		*o = outage{}
+		return false
+	}
+
+	if o.since.IsZero() {
+		o.since = time.Now()
+	}
+	return true
 }
 
 // limitShutdown disconnects the device and returns errAbandoned if the server has been unavailable
 // for outageLimit of a shutdown. Until then, the programs that wait for the device cannot end.
 // attempt is the result of the last repair.
 func (s *supervisor) limitShutdown(ctx context.Context, attempt error) error {
-	if attempt == nil {
-		s.outage = outage{}
+	if !s.outage.record(attempt) {
 		return nil
-	}
-
-	if s.outage.since.IsZero() {
-		s.outage.since = time.Now()
 	}
 
 	if s.outage.inShutdown.IsZero() {

@@ -183,6 +183,7 @@ func (s *supervisor) countBroken(wait time.Duration) error {
 
 	if broken > 0 {
 		s.log.Warn("a connection has broken")
+		s.outage.broken = true
 		s.missing = min(s.missing+broken, s.device.Connections)
 	}
 	return nil

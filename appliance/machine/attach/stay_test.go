@@ -2,6 +2,7 @@ package attach
 
 import (
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/weirstor/weir/target/nbd/client"
@@ -40,6 +41,26 @@ func TestAccept(t *testing.T) {
 	_ = d.accept(client.Info{Size: size, Description: same})
 	if err := d.accept(client.Info{Size: size, Description: Describe("b")}); !errors.Is(err, errOtherContent) {
 		t.Errorf("the first identity was not remembered: %v", err)
+	}
+}
+
+// A shutdown must not disconnect a device whose connections work.
+func TestOutageNeedsMoreThanARefusal(t *testing.T) {
+	refusal := unavailableError{&client.OptionError{}}
+	var o outage
+	if o.record(refusal) {
+		t.Error("a refusal counts although no connection has broken")
+	}
+	if !o.record(unavailableError{os.ErrDeadlineExceeded}) {
+		t.Error("an unreachable server does not count")
+	}
+
+	o.broken = true
+	if !o.record(refusal) {
+		t.Error("a refusal does not count although a connection has broken")
+	}
+	if o.record(nil) || o != (outage{}) {
+		t.Errorf("a successful repair has left %+v", o)
 	}
 }
 
