@@ -192,7 +192,8 @@ func (a *attachedHost) awaitMounts() {
 	}
 }
 
-// powerOffBusy powers the host off while programs use each volume. They save the words as they stop.
+// powerOffBusy powers the host off while programs use each volume. They save the words as they
+// stop.
 func (a *attachedHost) powerOffBusy(words string, before func()) (log string) {
 	a.t.Helper()
 	a.host.run("echo " + words + " >/run/words; systemctl start " + strings.ReplaceAll(a.forEach("busy@%[1]s dependent@%[1]s"), "\n", " "))

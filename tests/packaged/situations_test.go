@@ -122,8 +122,8 @@ func powerOffWithoutGateway(a *attachedHost) {
 		e2fsck -p /root/image; debugfs -R "cat /earlier" /root/image | grep -x synced; rm /root/image`))
 }
 
-// bootBeforeGateway starts the gateway after open-iscsi's own unit has given up. That unit then does
-// nothing at the shutdown either, so the row ends with a power-off.
+// bootBeforeGateway starts the gateway after open-iscsi's own unit has given up. That unit then
+// does nothing at the shutdown either, so the row ends with a power-off.
 func bootBeforeGateway(a *attachedHost) {
 	if a.host != nil {
 		a.powerOff()

@@ -77,7 +77,8 @@ func (s *supervisor) limitShutdown(ctx context.Context, attempt error) error {
 		return nil
 	}
 
-	s.log.Error("the gateway is unreachable, so the shutdown continues without it; data that was not synced before the outage is not written",
+	s.log.Error("the gateway is unreachable, so the shutdown continues without it; "+
+		"data that was not synced before the outage is not written",
 		"unreachable_since", s.outage.since, "mounts", stackOn(s.device.index).mounts())
 	if err := s.commands.disconnect(s.device.index); err != nil {
 		return fmt.Errorf("disconnect %s: %w", s.device.Path, err)

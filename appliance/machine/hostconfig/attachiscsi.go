@@ -83,7 +83,8 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 	}
 
 	// Unregister-IscsiSession would need a session, and there is none if the gateway is lost.
-	logins := `Get-CimInstance -Namespace root\wmi -ClassName MSiSCSIInitiator_PersistentLoginClass | Where-Object TargetName -eq ` + name
+	logins := `Get-CimInstance -Namespace root\wmi -ClassName MSiSCSIInitiator_PersistentLoginClass` +
+		` | Where-Object TargetName -eq ` + name
 	r.Detach = []string{
 		sessions + " | Get-Disk | Set-Disk -IsOffline $true",
 		logins + " | ForEach-Object { iscsicli RemovePersistentTarget" +

@@ -39,11 +39,15 @@ var loginUnit = [][]string{
 		"TimeoutStopSec=10min",
 	},
 	// iscsiadm exits with 15 if the session exists, and with 21 if the target has no record.
-	{`ExecStart=/bin/sh -c "while :; do iscsiadm -m node -T %i --login; case $$? in 0|15|21) exit 0;; esac; sleep 5; done"`},
+	{
+		`ExecStart=/bin/sh -c "while :; do iscsiadm -m node -T %i --login; ` +
+			`case $$? in 0|15|21) exit 0;; esac; sleep 5; done"`,
+	},
 	{
 		`ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; ` +
 			`while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do ` +
-			`for dir in $$dirs; do findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir || umount $$dir; done; ` +
+			`for dir in $$dirs; do ` +
+			`findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir || umount $$dir; done; ` +
 			`sleep 1; done; ` +
 			`sync; iscsiadm -m node -T %i --logout"`,
 	},

@@ -27,13 +27,16 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 	}
 
 	// The file system's UUID would also match every point and clone of the volume.
-	entry := "/mnt/" + a.export + " auto _netdev,nofail,x-systemd.device-timeout=0,x-systemd.after=" + loginUnitOf(d.iqn) + " 0 0"
+	entry := "/mnt/" + a.export + " auto _netdev,nofail,x-systemd.device-timeout=0," +
+		"x-systemd.after=" + loginUnitOf(d.iqn) + " 0 0"
 	r.Mount = []string{
 		d.find,
-		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") + ` -samefile "$disk" | head -n 1)`,
+		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") +
+			` -samefile "$disk" | head -n 1)`,
 		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" ` + shell.Word(entry) + " >> /etc/fstab",
 		withSystemd("systemctl daemon-reload"),
-		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; if multipathd has taken the disk, use the steps for dm-multipath}"`,
+		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; ` +
+			`if multipathd has taken the disk, use the steps for dm-multipath}"`,
 	}
 }
 
@@ -52,7 +55,8 @@ func (a *attachment) mountPoint(findDisk, dir string) []string {
 		findDisk,
 		"# The file system must replay its journal. These commands keep those writes in a temporary file on this host.",
 		`file=$(mktemp -p /var/tmp); truncate -s 4G "$file"; loop=$(losetup --find --show "$file"); rm "$file"`,
-		"dmsetup create " + a.overlayName() + ` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; losetup --detach "$loop"`,
+		"dmsetup create " + a.overlayName() + ` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; ` +
+			`losetup --detach "$loop"`,
 		"mkdir -p " + dir + " && mount -o ro /dev/mapper/" + a.overlayName() + " " + dir,
 	}
 }

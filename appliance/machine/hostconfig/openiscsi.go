@@ -9,7 +9,8 @@ import (
 )
 
 // loginNote precedes the login, which takes two minutes to fail if nothing answers.
-const loginNote = "# If the login waits, check the address and the firewall. If it is refused, the gateway's events say why."
+const loginNote = "# If the login waits, check the address and the firewall. " +
+	"If it is refused, the gateway's events say why."
 
 func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	node := iscsiNodes(iqn) + " -p " + shell.Word(u.Host)
@@ -85,7 +86,8 @@ func (a *attachment) otherMountsNote() string {
 	if a.outdated {
 		return "# Requests now fail. Stop the programs that use the disk. If it is mounted elsewhere or has active LVM volumes, release those."
 	}
-	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. Remove your own lines for it from /etc/fstab."
+	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. " +
+		"Remove your own lines for it from /etc/fstab."
 }
 
 // multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the

@@ -177,7 +177,8 @@ func detachCommand() *cobra.Command {
 	c.Flags().BoolVar(&force, "force", false, "detach the device even if it is mounted; unwritten data is lost")
 	c.Flags().BoolVar(&whenUnused, "when-unused", false, "return at once, and let the kernel detach the device when it is neither mounted nor open")
 	c.Flags().BoolVar(&atStop, "at-stop", false,
-		"like --when-unused; but during a shutdown, wait up to 10 minutes for the device's users, unmount it, and detach it")
+		"like --when-unused; but during a shutdown, wait up to 10 minutes for the device's users, "+
+			"unmount it, and detach it")
 	return c
 }
 
