@@ -152,14 +152,19 @@ func attachError(err error) error {
 }
 
 func detachCommand() *cobra.Command {
-	var force, whenUnused bool
+	var force, whenUnused, atStop bool
 	c := &cobra.Command{
 		Use:   "detach /dev/nbdN",
 		Short: "Remove a block device that weir volume attach created on this host",
 		Args:  cobra.ExactArgs(1),
 		Long:  "The command flushes all writes to the device first. It refuses a device that is mounted.",
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(c *cobra.Command, args []string) error {
 			switch {
+			case atStop && (force || whenUnused):
+				return fmt.Errorf("%w: --at-stop excludes --force and --when-unused", exit.ErrUsage)
+			case atStop:
+				log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+				return attachError(attach.DetachAtStop(c.Context(), args[0], log))
 			case whenUnused && force:
 				return fmt.Errorf("%w: --force and --when-unused exclude each other", exit.ErrUsage)
 			case whenUnused:
@@ -171,6 +176,9 @@ func detachCommand() *cobra.Command {
 
 	c.Flags().BoolVar(&force, "force", false, "detach the device even if it is mounted; unwritten data is lost")
 	c.Flags().BoolVar(&whenUnused, "when-unused", false, "return at once, and let the kernel detach the device when it is neither mounted nor open")
+	c.Flags().BoolVar(&atStop, "at-stop", false,
+		"like --when-unused; but during a shutdown, wait up to 10 minutes for the device's users, "+
+			"unmount it, and detach it")
 	return c
 }
 
@@ -194,10 +202,30 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 	if stepsErr == nil { // older daemons lack the call
 		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
-	if isPoint {
-		return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+	if !isPoint {
+		return hostconfig.AttachVolume(args[0], v, access), nil
 	}
-	return hostconfig.AttachVolume(args[0], v, access), nil
+
+	clones, err := d.Clones(c.Context())
+	if err != nil {
+		return api.AttachSteps{}, err
+	}
+	if isWritableClone(clones, args[0]) {
+		return hostconfig.AttachWritableClone(args[0], appliance.PointInTarget(point), v, access), nil
+	}
+	return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+}
+
+// isWritableClone reports whether one of the clones serves the export, and accepts writes.
+func isWritableClone(clones []api.Clone, export string) bool {
+	for _, clone := range clones {
+		for _, v := range clone.Volumes {
+			if v.Export == export {
+				return !clone.ReadOnly
+			}
+		}
+	}
+	return false
 }
 
 func showInstructions(p *output.Printer, in api.AttachSteps) {
