@@ -58,6 +58,7 @@ func everything() api.Status {
 	s.Groups[0].ObjectiveSeconds, s.Groups[0].Stages = 30, []api.StageTime{{Stage: "link", Seconds: 1}}
 	s.Groups[0].Volumes, s.Groups[0].Gateway = []string{"v"}, &api.GatewayContact{Name: "gw", State: api.GatewayHeard}
 	s.Groups[0].Quota = &api.Quota{Bytes: 10, Held: 7}
+	s.Groups[0].Kept = &api.Kept{JournalSince: time.Unix(1000, 0), JournalBytes: 5}
 	s.Groups[0].Protection = &api.Protection{Machine: "web", State: api.ProtectionActive}
 
 	s.Store.Bucket = &api.Bucket{Calls: []api.BucketCall{{

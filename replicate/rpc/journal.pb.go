@@ -601,6 +601,7 @@ type TrimJournalReply struct {
 	Until         int64                  `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`         // time of their last point
 	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`         // at the node that has the most; includes the points that only the journal keeps
 	Protected     bool                   `protobuf:"varint,4,opt,name=protected,proto3" json:"protected,omitempty"` // the minimum retention has kept a further part
+	Changed       bool                   `protobuf:"varint,5,opt,name=changed,proto3" json:"changed,omitempty"`     // this call has removed a part; not set in a forwarded call
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,6 +664,13 @@ func (x *TrimJournalReply) GetProtected() bool {
 	return false
 }
 
+func (x *TrimJournalReply) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 var File_journal_proto protoreflect.FileDescriptor
 
 const file_journal_proto_rawDesc = "" +
@@ -719,12 +727,13 @@ const file_journal_proto_rawDesc = "" +
 	"\adeleted\x18\x05 \x03(\x04R\adeleted\x12&\n" +
 	"\fkeep_seconds\x18\x06 \x01(\rH\x00R\vkeepSeconds\x88\x01\x01\x12\x18\n" +
 	"\athrough\x18\a \x01(\x04R\athroughB\x0f\n" +
-	"\r_keep_seconds\"p\n" +
+	"\r_keep_seconds\"\x8a\x01\n" +
 	"\x10TrimJournalReply\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x1c\n" +
-	"\tprotected\x18\x04 \x01(\bR\tprotected2\xb1\x02\n" +
+	"\tprotected\x18\x04 \x01(\bR\tprotected\x12\x18\n" +
+	"\achanged\x18\x05 \x01(\bR\achanged2\xb1\x02\n" +
 	"\aJournal\x12E\n" +
 	"\rFindInJournal\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.FindInJournalReply\x12E\n" +
 	"\rAssemblePoint\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.AssemblePointReply\x12Q\n" +

@@ -68,6 +68,7 @@ func (s *Service) TrimJournal(ctx context.Context, r *rpc.TrimJournalRequest) (*
 		out.Protected = out.Protected || reply.GetProtected()
 	}
 
+	out.Changed = !r.GetDryRun() && out.From != 0
 	return out, nil
 }
 
