@@ -44,7 +44,13 @@ func newJournaledHistory(t *testing.T) *journaledHistory {
 	h.resume()
 	h.w.setRule(&rpc.RetentionRule{Last: 100, JournalSeconds: minimumDays * 24 * 3600})
 
-	h.w.moments(2) // the first point is in no segment
+	// The first point is in no segment. With its usual time in 1970, it would be locked as the point of
+	// a past day, and so would protect all later ones.
+	first, packs := h.w.write("")
+	first.Time = time.Now().UnixNano()
+	_, err := h.gw.send(first, packs...)
+	wantErr(t, err, nil)
+
 	for range 3 {
 		h.ahead.Add(int64(time.Hour))
 		h.seconds = append(h.seconds, h.w.moments(3)...)
@@ -102,7 +108,7 @@ func (h *journaledHistory) worstUses() map[string][]func() {
 		}},
 		"Journal/TrimJournal": {
 			send("Journal/TrimJournal", &rpc.TrimJournalRequest{Group: group, Unretained: true}),
-			send("Journal/TrimJournal", &rpc.TrimJournalRequest{Group: group, KeepSeconds: new(uint32(0)), Deleted: []uint64{2, 5, 8}}),
+			send("Journal/TrimJournal", &rpc.TrimJournalRequest{Group: group, KeepSeconds: new(uint32(0)), Deleted: []uint64{1, 4, 7}}),
 			func() { // the node's clock has jumped, so the request is old enough
 				h.ahead.Add(int64(30 * 24 * time.Hour))
 				last := h.seconds[len(h.seconds)-1].info.GetTime()
@@ -117,9 +123,15 @@ func (h *journaledHistory) worstUses() map[string][]func() {
 	return uses
 }
 
-// wantAllSeconds has the node apply its policy, and checks that its journal offers every second.
+// wantAllSeconds has the node apply the retention rule and the journal's policy, and checks that its
+// journal offers every second.
 func (h *journaledHistory) wantAllSeconds(after string) {
 	h.t.Helper()
+	excess := consensus.View(h.nodes["n1"].raft, func(s *meta.State) []uint64 {
+		return s.Excess(h.gw.group, 1000, func(uint64) bool { return false })
+	})
+	h.propose(&meta.Prune{Groups: []meta.PruneGroup{{Group: h.gw.group, Delete: excess}}})
+
 	copies := h.nodes["n1"].store.Copies
 	_, err := copies.TrimJournal(h.gw.group, replica.JournalTrim{DryRun: true})
 	wantErr(h.t, err, nil)

@@ -101,6 +101,7 @@ var allMetrics = []*metric{
 	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric, spaceSizeMetric, spaceFreeMetric, spaceGrowthMetric,
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
+	journalOldestMetric, journalBytesMetric, journalShortenedMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,

@@ -38,7 +38,7 @@ func TestShortenedJournalIsReported(t *testing.T) {
 	testenv.Until(t, "the status has the loss", func() bool {
 		return strings.Contains(weir(t, ctx, d, "status"), "the journal is shorter than its rule")
 	})
-	if shortened, err := d.Metric(ctx, "weir_journal_shortened", nil); err != nil || shortened != 1 {
+	if shortened, err := d.Metric(ctx, "weir_journal_shortened", map[string]string{"group": "main"}); err != nil || shortened != 1 {
 		t.Errorf("the metric is %v: %v", shortened, err)
 	}
 
