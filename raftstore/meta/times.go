@@ -59,7 +59,7 @@ func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 
 	// An epoch that would precede the head was sealed before the difference changed.
 	floor, previous := g.headTime, g.shiftOf(g.numbers)
-	if want < floor && sealed+previous >= floor {
+	if sent != 0 && want < floor && sealed+previous >= floor {
 		want = sealed + previous
 	}
 	if want > now || want < floor {
