@@ -63,7 +63,11 @@ func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 func (l *Link) catchUp(ctx context.Context, opt ResyncOptions, useMap bool) error {
 	// The first pass does most of the work without a lock, so that the second one blocks the
 	// gateway only briefly.
-	if _, err := l.equalizeNames(l.slowTimeout()); err != nil {
+	entries, err := l.equalizeNames(l.slowTimeout())
+	if err != nil {
+		return err
+	}
+	if err := l.reclaim(entries, opt.ScanOptions, useMap); err != nil {
 		return err
 	}
 
