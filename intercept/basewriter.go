@@ -19,17 +19,16 @@ import (
 // needed to a shadow (shadowcopy.go), writes the redo file (redo.go), and then writes the new
 // content in steps of destageStep bytes. Only the destager uses it.
 type baseWriter struct {
-	dir        *groupDir
-	log        *wal.Log
-	bases      *bases
-	shadows    *shadows
-	content    *contentReader
-	firstSyncs *firstSyncs
-	limits     spaceLimits
-	logger     *slog.Logger
-	disk       *fair.User
-	progress   func(done float64) // called between steps with the completed fraction of the layer
-	hasSlack   func() bool        // reports whether destaging has time to spare
+	dir      *groupDir
+	log      *wal.Log
+	bases    *bases
+	shadows  *shadows
+	content  *contentReader
+	limits   spaceLimits
+	logger   *slog.Logger
+	disk     *fair.User
+	progress func(done float64) // called between steps with the completed fraction of the layer
+	hasSlack func() bool        // reports whether destaging has time to spare
 
 	held          heldContent
 	redoFiles     redoFiles

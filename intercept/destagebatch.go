@@ -25,7 +25,7 @@ func (d *destager) batchDelay() time.Duration {
 		return 0
 	}
 
-	free, known := d.writer.dir.fs.Free(d.writer.dir.path)
+	free, known := d.writer.dir.freeOnBoth()
 	d.logMayGrow = !known || free >= budget/2
 	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
 

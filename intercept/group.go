@@ -124,8 +124,6 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.ledger = newLedger(g.log, store, state, g.listFiles)
 	g.arrivals = newArrivals(opt.FS, g.dir.path, logger)
 	g.merger = &merger{bulkBytes: bulkBytesDefault(), ledger: g.ledger, stacks: g.stacks}
-	g.shadows = newShadows(g.dir, g.ledger, g.stacks, state.Shadows)
-	g.content = &contentReader{log: g.log, stacks: g.stacks, shadows: g.shadows}
 
 	g.firstSyncs = &firstSyncs{
 		dir:      g.dir,
@@ -136,6 +134,9 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		pieceMax: opt.pieceMax,
 		learned:  g.learnLayout,
 	}
+
+	g.shadows = newShadows(g.dir, g.ledger, g.stacks, g.firstSyncs, state.Shadows)
+	g.content = &contentReader{log: g.log, stacks: g.stacks, shadows: g.shadows}
 
 	g.sealer = &sealer{
 		log:         g.log,
@@ -215,19 +216,18 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	}
 
 	g.destager.writer = &baseWriter{
-		dir:        g.dir,
-		log:        g.log,
-		bases:      g.bases,
-		shadows:    g.shadows,
-		content:    g.content,
-		firstSyncs: g.firstSyncs,
-		limits:     newSpaceLimits(opt),
-		disk:       g.disk,
-		logger:     logger,
-		progress:   g.destager.progress,
-		hasSlack:   g.destager.hasSlack,
-		redoFiles:  redoFiles{dir: g.dir},
-		pacer:      writebackPacer{log: g.log, disk: g.disk},
+		dir:       g.dir,
+		log:       g.log,
+		bases:     g.bases,
+		shadows:   g.shadows,
+		content:   g.content,
+		limits:    newSpaceLimits(opt),
+		disk:      g.disk,
+		logger:    logger,
+		progress:  g.destager.progress,
+		hasSlack:  g.destager.hasSlack,
+		redoFiles: redoFiles{dir: g.dir},
+		pacer:     writebackPacer{log: g.log, disk: g.disk},
 	}
 }
 

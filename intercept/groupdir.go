@@ -110,13 +110,36 @@ func isSegment(name string) bool {
 // checkpoint and other files without which the gateway cannot run or start.
 const DefaultLeaveBytes = 16 << 20
 
-// lacksSpace returns the free disk space and whether it is less than n bytes. Before it reports a
-// shortage, it waits for files that are being freed.
+// mirroredDisk is the file system of a gateway that may belong to a pair.
+type mirroredDisk interface {
+	FreeOnBoth(dir string) (int64, bool)
+}
+
+// freeOnBoth returns the free space of the fuller disk of a pair. It limits the data that the group
+// can do without, so that such data does not make the secondary leave. It never refuses a write.
+func (dir *groupDir) freeOnBoth() (int64, bool) {
+	if disks, ok := dir.fs.(mirroredDisk); ok {
+		return disks.FreeOnBoth(dir.path)
+	}
+	return dir.fs.Free(dir.path)
+}
+
+// lacksSpace returns the free disk space and whether it is less than n bytes.
 func (dir *groupDir) lacksSpace(n int64) (free int64, short bool) {
-	free, ok := dir.fs.Free(dir.path)
+	return dir.isBelow(n, func() (int64, bool) { return dir.fs.Free(dir.path) })
+}
+
+// eitherLacksSpace is lacksSpace for the result of freeOnBoth.
+func (dir *groupDir) eitherLacksSpace(n int64) (free int64, short bool) {
+	return dir.isBelow(n, dir.freeOnBoth)
+}
+
+// isBelow waits for the files that are being freed before it reports a shortage.
+func (dir *groupDir) isBelow(n int64, measure func() (int64, bool)) (free int64, short bool) {
+	free, ok := measure()
 	if ok && free < n {
 		dir.awaitFreed()
-		free, ok = dir.fs.Free(dir.path)
+		free, ok = measure()
 	}
 	return free, ok && free < n
 }

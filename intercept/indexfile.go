@@ -41,7 +41,7 @@ func (g *Group) ReadIndex(read func(io.Reader) error) error {
 // Calls must not overlap.
 func (g *Group) WriteIndex(size int64, write func(io.Writer) error) error {
 	name := filepath.Join(g.dir.path, indexName)
-	if free, short := g.dir.lacksSpace(size + g.dir.reserveBytes + indexLeaveBytes); short {
+	if free, short := g.dir.eitherLacksSpace(size + g.dir.reserveBytes + indexLeaveBytes); short {
 		err := fmt.Errorf("%w: %d bytes are free in %s", syscall.ENOSPC, free, g.dir.path)
 		for _, old := range []string{name, name + newSuffix} {
 			if failed := g.dir.fs.Remove(old); !errors.Is(failed, fs.ErrNotExist) {

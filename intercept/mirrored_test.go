@@ -104,3 +104,33 @@ func TestMoveTakeoverAtEveryOperation(t *testing.T) {
 	}
 	t.Logf("%d operations", k)
 }
+
+// The primary of a pair loses power, or finds its disk full, while content is given up because
+// either member is short of space. The secondary has all flushed writes, and the provider catches
+// up from it.
+//
+//weir:race-soak-only
+//weir:extra
+func TestShortPairAtEveryOperation(t *testing.T) {
+	seed, rng := testenv.Seed(t), testenv.Rand(t)
+	stride := 7
+	if testing.Short() {
+		stride = 61
+	}
+
+	for _, secondaryIsShort := range []bool{false, true} {
+		for k := firstOf(t, stride); ; k = nextOf(t, k, stride) {
+			s := newOutageScenario(t)
+			s.outage.free.ofPartner = secondaryIsShort
+			fault := []error{vfstest.ErrPowerLost, syscall.ENOSPC}[rng.IntN(2)]
+			if takeOverAt(t, seed, k, fault, s) {
+				continue
+			}
+
+			if s.outage.abandoned != 2 {
+				t.Errorf("without a fault, %d epochs were abandoned", s.outage.abandoned)
+			}
+			break
+		}
+	}
+}

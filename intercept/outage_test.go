@@ -25,7 +25,10 @@ const (
 )
 
 // freeSpace is the number of free bytes that a disk reports.
-type freeSpace struct{ atomic.Int64 }
+type freeSpace struct {
+	atomic.Int64
+	ofPartner bool // it is the disk of the secondary of a pair, and the primary's has plenty
+}
 
 // apply returns opt with a disk that reports f.
 func (f *freeSpace) apply(opt Options) Options {
@@ -39,7 +42,14 @@ type reportingDisk struct {
 	free *freeSpace
 }
 
-func (d reportingDisk) Free(string) (int64, bool) {
+func (d reportingDisk) Free(dir string) (int64, bool) {
+	if d.free.ofPartner {
+		return plentyFree, false
+	}
+	return d.FreeOnBoth(dir)
+}
+
+func (d reportingDisk) FreeOnBoth(string) (int64, bool) {
 	n := d.free.Load()
 	return n, n != plentyFree
 }

@@ -94,10 +94,19 @@ func (g *Group) CheckFile(name string, off, n int64) {
 	if isSegment(name) {
 		defer g.stacks.unpin(g.stacks.pin())
 		g.log.RepairHeaders(path, off, n)
-	} else if b := g.contentFiles()[path]; b != nil {
-		b.checkContent(off, n)
-	} else if b := g.contentFiles()[strings.TrimSuffix(path, leafSuffix)+rawSuffix]; b != nil {
-		b.checkLeaves(off, n)
+		return
+	}
+
+	files := g.contentFiles()
+	content, isContent := files[path]
+	hashed, isTable := files[strings.TrimSuffix(path, leafSuffix)+rawSuffix]
+	switch {
+	case isContent && content.shadow != nil:
+		g.shadows.checkContent(content.shadow, content.base, off, n)
+	case isContent:
+		content.checkContent(off, n)
+	case isTable:
+		hashed.checkLeaves(off, n)
 	}
 }
 
@@ -118,19 +127,25 @@ func (b *base) checkContent(off, n int64) {
 	}
 }
 
+// contentFile is a base, or a file of a shadow.
+type contentFile struct {
+	*base
+	shadow *shadow // nil for a base
+}
+
 // contentFiles returns the bases and the files of the shadows by their paths.
-func (g *Group) contentFiles() map[string]*base {
-	files := make(map[string]*base)
+func (g *Group) contentFiles() map[string]contentFile {
+	files := make(map[string]contentFile)
 	for _, b := range g.bases.all() {
 		raw, _ := baseNames(g.dir.path, b.id)
-		files[raw] = b
+		files[raw] = contentFile{base: b}
 	}
 
 	for _, s := range *g.shadows.chain.Load() {
 		s.mu.Lock()
 		for _, b := range s.files {
 			raw, _ := shadowNames(g.dir.path, s.id, b.id)
-			files[raw] = b
+			files[raw] = contentFile{base: b, shadow: s}
 		}
 		s.mu.Unlock()
 	}

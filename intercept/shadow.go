@@ -123,14 +123,14 @@ func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volu
 	return err
 }
 
-// readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them
-// against entries. committed is the end of the last commit.
-func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry, committed ident.Seq) error {
+// readRun reads blocks from b, a file of s, starting at block first, and verifies them against
+// entries. It repairs damage from the partner.
+func (sh *shadows) readRun(s *shadow, b *base, p []byte, first int64, entries []leaf.Entry) error {
 	err := s.readRunOnce(b, p, first, entries)
-	if errors.Is(err, ErrGivenUp) && s.end <= committed { // otherwise the hole may be damage to content that only the partner has
+	if errors.Is(err, ErrGivenUp) && s.end <= sh.ledger.committedEnd() { // no snapshot waits for this shadow
 		return err
 	}
-	if err != nil && b.repairFromPartner(first*leaf.BlockSize, len(p)) {
+	if err != nil && sh.repairFromPartner(shadowRun{of: s, file: b, first: first, entries: entries}) {
 		return s.readRunOnce(b, p, first, entries)
 	}
 	return err
@@ -192,9 +192,10 @@ func (s *shadow) close() {
 // first shadow at or after the point that has the block, or else the base. A shadow stays in the
 // chain while the ledger lists it or a view needs it.
 type shadows struct {
-	dir    *groupDir
-	ledger *ledger
-	stacks *stacks
+	dir        *groupDir
+	ledger     *ledger
+	stacks     *stacks
+	firstSyncs *firstSyncs
 
 	sync.Mutex // serializes changes to the chain with the matching checkpoint updates
 	chain      atomic.Pointer[[]*shadow]
@@ -202,8 +203,8 @@ type shadows struct {
 	reading sync.RWMutex // read-locked while the files of a loaded chain are read, because remove closes some that readers need
 }
 
-func newShadows(f *groupDir, lg *ledger, st *stacks, stored []checkpoint.Shadow) *shadows {
-	sh := &shadows{dir: f, ledger: lg, stacks: st}
+func newShadows(f *groupDir, lg *ledger, st *stacks, syncs *firstSyncs, stored []checkpoint.Shadow) *shadows {
+	sh := &shadows{dir: f, ledger: lg, stacks: st, firstSyncs: syncs}
 	var chain []*shadow
 	for i := range stored {
 		chain = append(chain, openShadow(&stored[i]))
@@ -420,7 +421,7 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 			if from == i || data == nil {
 				continue
 			}
-			if err := s.readRun(b, data[from*leaf.BlockSize:i*leaf.BlockSize], first+int64(from), entries[from:i], sh.ledger.committedEnd()); err != nil {
+			if err := sh.readRun(s, b, data[from*leaf.BlockSize:i*leaf.BlockSize], first+int64(from), entries[from:i]); err != nil {
 				return err
 			}
 		}

@@ -83,7 +83,7 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 	sv := &shadowCopy{
 		from:       d.bases.get(info.Number),
 		to:         to,
-		use:        d.useOf(s, info.Number, lastCommit),
+		use:        d.shadows.useOf(s, info.Number, lastCommit),
 		lastCommit: lastCommit,
 		committed:  s.end <= lastCommit,
 		step:       -1,

@@ -67,23 +67,24 @@ func (sh *shadows) holdCommitted() ident.Seq {
 	return committed
 }
 
-// useOf returns the use of a volume in s. committed is the result of holdCommitted.
-func (d *baseWriter) useOf(s *shadow, number uint32, committed ident.Seq) *shadowUse {
-	unsent, offered := d.shadows.awaited(s, number, committed)
+// useOf returns the use of a volume in s. It is valid while the last commit ends at committed, or
+// while holdCommitted keeps the shadows from there on.
+func (sh *shadows) useOf(s *shadow, number uint32, committed ident.Seq) *shadowUse {
+	unsent, offered := sh.awaited(s, number, committed)
 	if unsent == forDeltas {
-		hidden, _ := d.firstSyncs.unsentAt(number, s.end)
+		hidden, _ := sh.firstSyncs.unsentAt(number, s.end)
 		return &shadowUse{unsent: unsent, hidden: hidden}
 	}
 
 	u := &shadowUse{unsent: unsent, hidden: offered}
-	lacking, known := d.firstSyncs.unsentAt(number, committed)
-	if !known || d.shadows.ledger.committedEnd() != committed { // a commit removes the earlier map
+	lacking, known := sh.firstSyncs.unsentAt(number, committed)
+	if !known || sh.ledger.committedEnd() != committed { // a commit removes the earlier map
 		return u
 	}
 
 	u.lacking = lacking
 
-	for _, earlier := range *d.shadows.chain.Load() {
+	for _, earlier := range *sh.chain.Load() {
 		if earlier.end == committed {
 			u.blocks = alignUp(earlier.table.size(number)) / leaf.BlockSize
 		}
@@ -178,16 +179,16 @@ func (sh *shadows) needs(committed ident.Seq) contentNeeds {
 // releaseIfShort frees the content of the shadows for which the disk has no space. It returns the
 // lowest purpose for which more content may be saved. committed is the result of holdCommitted.
 func (d *baseWriter) releaseIfShort(committed ident.Seq) (purpose, error) {
-	if free, known := d.dir.fs.Free(d.dir.path); !known || free >= d.limits.save { // not worth waiting for files that are being freed
+	if free, known := d.dir.freeOnBoth(); !known || free >= d.limits.save { // not worth waiting for files that are being freed
 		return forDeltas, nil
 	}
-	if _, short := d.dir.lacksSpace(d.limits.release); !short {
+	if _, short := d.dir.eitherLacksSpace(d.limits.release); !short {
 		return forEpoch, nil
 	}
 	if err := d.releaseBelow(forEpoch, committed); err != nil {
 		return 0, err
 	}
-	if _, short := d.dir.lacksSpace(d.limits.last); !short {
+	if _, short := d.dir.eitherLacksSpace(d.limits.last); !short {
 		return forEpoch, nil
 	}
 	return forSnapshot, d.releaseBelow(forSnapshot, committed)
@@ -208,7 +209,7 @@ func (d *baseWriter) releaseBelow(keep purpose, committed ident.Seq) error {
 			if f == nil || s.end < committed {
 				continue
 			}
-			n, err := d.useOf(s, v.Number, committed).release(f, keep)
+			n, err := d.shadows.useOf(s, v.Number, committed).release(f, keep)
 			if err != nil {
 				return fmt.Errorf("volume %q: freeing the space of shadow %d: %w", v.Name, s.id, err)
 			}

@@ -286,8 +286,11 @@ func (f *FS) Claim(name string) (vfs.File, error) {
 	return f.local.Claim(name)
 }
 
-// Free implements vfs.FS. While the FS is paired, it returns the free space of the fuller disk.
-func (f *FS) Free(dir string) (int64, bool) {
+// Free implements vfs.FS. It ignores the secondary, whose lack of space must refuse no write.
+func (f *FS) Free(dir string) (int64, bool) { return f.local.Free(dir) }
+
+// FreeOnBoth is like Free, but returns the free space of the fuller disk while the FS is paired.
+func (f *FS) FreeOnBoth(dir string) (int64, bool) {
 	n, ok := f.local.Free(dir)
 	if l := f.paired(); l != nil && ok {
 		if _, mirrored := f.relative(dir); mirrored {

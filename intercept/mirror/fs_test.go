@@ -400,7 +400,7 @@ func TestAfterRead(t *testing.T) {
 	expect("alone", 0)
 }
 
-func TestFreeIsTheSmaller(t *testing.T) {
+func TestOnlyFreeOnBothCountsTheSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1, mirror.Options{})
 		primary, secondary := &spy{FS: r.a}, &spy{FS: r.b}
@@ -410,8 +410,11 @@ func TestFreeIsTheSmaller(t *testing.T) {
 
 		expect := func(dir string, want int64) {
 			t.Helper()
-			if got, ok := r.fs.Free(dir); !ok || got != want {
-				t.Errorf("%s: %d bytes free, want %d", dir, got, want)
+			if got, ok := r.fs.FreeOnBoth(dir); !ok || got != want {
+				t.Errorf("%s: %d bytes free on both disks, want %d", dir, got, want)
+			}
+			if got, _ := r.fs.Free(dir); got != 100 {
+				t.Errorf("%s: %d bytes free, want the primary's 100", dir, got)
 			}
 		}
 
