@@ -98,8 +98,9 @@ func (s *System) volumeObstacles() (found []error) {
 		}
 		if v.Image() != "" {
 			found = append(found, obstacle{fmt.Sprintf("volume %s is the adopted image %s, which would not be mirrored", v.Name(), v.Image()),
-				api.Step("to copy it into the data directory while it stays attached, move it to another group",
-					"weir volume move "+shell.Word(v.Name())+" --group GROUP --copy-image")})
+				api.Steps(
+					api.Step("a move to another group copies it into the data directory while it stays attached; to create a group", "weir group create GROUP"),
+					api.Step("to move it there", "weir volume move "+shell.Word(v.Name())+" --group GROUP --copy-image"))})
 		}
 	}
 

@@ -44,6 +44,12 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 		return out, err
 	}
 
+	if from == to && in.CopyImage && v.Image() != "" {
+		return out, api.At("group", api.WithAdvice(
+			fmt.Errorf("%w: volume %s is already in group %s, and only a move to another group copies its image", api.ErrConflict, v.Name(), to.Name),
+			api.Step("nothing was changed; name another group. To create one", "weir group create GROUP")))
+	}
+
 	m := &volumeMove{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
 	if from == to {
 		err = from.Gate.Check(gate.Op{Kind: gate.ChangeVolume, Subject: m.name}) // another move may be taking it away
