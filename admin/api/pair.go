@@ -56,6 +56,8 @@ type PairMember struct {
 	Link    string `json:"link" doc:"its end of the mirror link, IP:PORT"`
 	Version string `json:"version,omitempty"`
 	Online  bool   `json:"online"`
+
+	Space *Space `json:"space,omitempty" doc:"the file system of its volumes; absent if the gateway has not reported it in the last minute"`
 }
 
 // Summary describes the pair in one line.
@@ -102,6 +104,10 @@ func (p Pair) Health() Health {
 // PairDiffersAction is the advice for a pair whose copies differ.
 var PairDiffersAction = Steps(Step("check the primary's volumes against their block hashes", "weir scrub"),
 	"then restart the gateway on the secondary, which replaces what differs with the primary's data")
+
+// PairJoinAction is the advice for a pair that waits for its secondary.
+var PairJoinAction = Steps(Step("on the second machine, run", "weir setup source TOKEN"),
+	Step("without the Debian package, run instead", "weir pair join TOKEN --data DIR"))
 
 // PairInit asks a gateway to accept a partner.
 type PairInit struct {

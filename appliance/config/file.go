@@ -63,3 +63,6 @@ func (c *Config) read(b []byte) (map[string]entry, error) {
 	*c = next
 	return entries, nil
 }
+
+// File returns the path of the file that was read last, or "".
+func (c *Config) File() string { return c.source.file }

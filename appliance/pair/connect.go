@@ -99,7 +99,11 @@ const nameBytesMax = 255
 
 // Admit implements link.Member.
 func (s acceptor) Admit(id link.ID, a link.Applicant) (link.Welcome, *link.Refusal) {
-	if refusal := s.checkApplicant(a); refusal != nil {
+	stored, err := mirror.Usage(vfs.OS{}, s.opt.Data, s.opt.IsLocal)
+	if err != nil {
+		return link.Welcome{}, &link.Refusal{Reason: "the primary cannot read its data directory: " + err.Error()}
+	}
+	if refusal := s.checkApplicant(a, stored); refusal != nil {
 		return link.Welcome{}, refusal
 	}
 
@@ -117,19 +121,38 @@ func (s acceptor) Admit(id link.ID, a link.Applicant) (link.Welcome, *link.Refus
 		Target: "/pair",
 	})
 
+	free, _ := vfs.OS{}.Free(s.opt.Data) // an unknown amount causes no warning
+	warning := smallerDiskWarning(a, s.opt.Name, stored+free)
+	if warning != "" {
+		s.opt.Event("warning", "pair.smaller_disk", warning)
+	}
+
 	providers, _ := certs.Members(s.opt.Data) // the configured ones are enough
 	if len(providers) == 0 {
 		providers = s.Providers()
 	}
-	return link.Welcome{Name: s.opt.Name, Providers: providers}, nil
+	return link.Welcome{Name: s.opt.Name, Providers: providers, Warning: warning}, nil
 }
 
-func (s acceptor) checkApplicant(a link.Applicant) *link.Refusal {
+// smallerDiskWarning returns "" unless the applicant has less space for the pair's data than the
+// primary's capacity, in bytes. Equal disks differ a little in their other files.
+func smallerDiskWarning(a link.Applicant, primary string, capacity int64) string {
+	if a.FreeBytes >= capacity-capacity/10 {
+		return ""
+	}
+	return fmt.Sprintf("the disk of %s has space for %s, and that of %s for %s. If the data outgrows the smaller disk, "+
+		"the primary continues alone, and no takeover is possible",
+		a.Name, humanize.IBytes(uint64(a.FreeBytes)), primary, humanize.IBytes(uint64(capacity)))
+}
+
+// SharedSettings implements link.Member.
+func (s acceptor) SharedSettings() (link.Settings, error) { return s.opt.SharedSettings() }
+
+// checkApplicant refuses a machine that could not be the secondary. needed is the size of the
+// primary's data, in bytes.
+func (s acceptor) checkApplicant(a link.Applicant, needed int64) *link.Refusal {
 	st := s.seen.Load().state
-	needed, err := mirror.Usage(vfs.OS{}, s.opt.Data, s.opt.IsLocal)
 	switch {
-	case err != nil:
-		return &link.Refusal{Reason: "the primary cannot read its data directory: " + err.Error()}
 	case a.Address != st.Address:
 		return &link.Refusal{Reason: fmt.Sprintf("the service address of the pair is %s, not %s", st.Address, a.Address)}
 	case len(a.Name) > nameBytesMax || checkLink(a.Link, st.Address) != nil || a.Link == st.Link:

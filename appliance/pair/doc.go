@@ -18,7 +18,7 @@
 //
 // A primary that may have been replaced does not shut down in order: it ends the process, so that
 // hosts see a broken connection and never an error. The service manager starts it again, and it
-// becomes the secondary.
+// becomes the secondary. A primary that is short of disk space does the same, if its partner is not.
 //
 // One mutex serializes the events of the rules, and is held while a step is saved. Heartbeats, the
 // lease and status reports do not take it, so a slow disk does not break the link.

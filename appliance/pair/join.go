@@ -26,6 +26,8 @@ type Joined struct {
 	Primary string `json:"primary"` // the name of the primary's machine
 	Address string `json:"address"` // the service address
 	Link    string `json:"link"`    // this machine's end of the link
+
+	Warning string `json:"warning,omitempty"`
 }
 
 // Join makes the empty data directory opt.Data the secondary of the pair that has created the
@@ -59,11 +61,8 @@ func Join(ctx context.Context, opt Options, token link.Token, linkAddress string
 	applicant.FreeBytes, _ = vfs.OS{}.Free(opt.Data) // the primary refuses an unknown amount
 
 	welcome, err := link.Join(ctx, key, token, &applicant)
-	if _, refused := errors.AsType[*link.Refusal](err); refused {
-		return Joined{}, fmt.Errorf("%w: %w", api.ErrConflict, err)
-	} else if err != nil {
-		return Joined{}, api.Advise(fmt.Errorf("%w: the primary does not answer at %s: %w", api.ErrUnavailable, token.Primary, err),
-			"check that it is running, and that no firewall blocks TCP port %d between the two gateways", token.Primary.Port())
+	if err != nil {
+		return Joined{}, explainJoin(err, token)
 	}
 
 	file, err := createState(opt.Dir, state{
@@ -78,8 +77,46 @@ func Join(ctx context.Context, opt Options, token link.Token, linkAddress string
 		return Joined{}, err
 	}
 
-	joined := Joined{Primary: welcome.Name, Address: token.Address.String(), Link: applicant.Link.String()}
+	joined := Joined{
+		Primary: welcome.Name,
+		Address: token.Address.String(),
+		Link:    applicant.Link.String(),
+		Warning: welcome.Warning,
+	}
 	return joined, errors.Join(file.f.Close(), os.Remove(filepath.Join(opt.Dir, joinKeyName)))
+}
+
+// explainJoin converts an error of a request to the primary for the operator.
+func explainJoin(err error, token link.Token) error {
+	if _, refused := errors.AsType[*link.Refusal](err); refused {
+		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+	}
+	return api.Advise(fmt.Errorf("%w: the primary does not answer at %s: %w", api.ErrUnavailable, token.Primary, err),
+		"check that it is running, and that no firewall blocks TCP port %d between the two gateways", token.Primary.Port())
+}
+
+// FetchSettings returns the settings of the primary that has created the token, or an error that
+// matches link.ErrNoSettings. It changes nothing. dir is Options.Dir.
+func FetchSettings(ctx context.Context, dir string, token link.Token) (link.Settings, error) {
+	// After an interrupted set-up, the token is valid only with the key that has used it.
+	key := link.NewKey()
+	if st, err := peekState(dir); err == nil {
+		key = st.Key
+	} else if b, err := os.ReadFile(filepath.Join(dir, joinKeyName)); err == nil && link.Key(b).Check() == nil {
+		key = b
+	}
+
+	settings, err := link.FetchSettings(ctx, key, token)
+	if err != nil && !errors.Is(err, link.ErrNoSettings) {
+		return settings, explainJoin(err, token)
+	}
+	return settings, err
+}
+
+// HasJoined reports whether dir holds the state of a member of the token's pair.
+func HasJoined(dir string, token link.Token) bool {
+	st, err := peekState(dir)
+	return err == nil && st.isMember() && st.Record.State != vote.Retired && st.Partner.Link == token.Primary
 }
 
 // HasState reports whether dir holds the state of a gateway that belongs, or once belonged, to a

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/mirror"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -171,6 +172,9 @@ func (s *Supervisor) serveMirror() {
 	run.done = make(chan struct{})
 	s.tasks.Go(func() {
 		run.err = mirror.Serve(ctx, s.opt.Data, conns, mirror.ServeOptions{Local: s.opt.IsLocal})
+		if vfs.IsNoSpace(run.err) {
+			s.mirrorFull.Store(true)
+		}
 		close(run.done)
 		run.session.post(func() { s.mirrorEnded(run, run.err) })
 	})

@@ -22,11 +22,22 @@ func refusal(err error) error { return api.Advise(asAPIError(err), "%s", statusA
 // Switch ends the primary's turn, so that the partner takes over.
 func (s *Supervisor) Switch() error {
 	return s.beginSwitch(func(seen *snapshot) error {
-		if err := s.checkPartnerRelease(seen); err != nil || !seen.state.Differ {
+		if err := s.checkPartnerCopy(seen); err != nil {
 			return err
 		}
-		return api.Advise(fmt.Errorf("%w: the copies of the two gateways differ", api.ErrConflict), "%s", api.PairDiffersAction)
+		return s.checkPartnerSpace(seen)
 	})
+}
+
+// checkPartnerCopy refuses a switch to a partner that might not serve the same data.
+func (s *Supervisor) checkPartnerCopy(seen *snapshot) error {
+	if err := s.checkPartnerRelease(seen); err != nil {
+		return err
+	}
+	if seen.state.Differ {
+		return api.Advise(fmt.Errorf("%w: the copies of the two gateways differ", api.ErrConflict), "%s", api.PairDiffersAction)
+	}
+	return nil
 }
 
 // checkPartnerRelease refuses a switch to an older release.
@@ -46,6 +57,16 @@ func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	if err := s.checkSwitch(check); err != nil {
+		return err
+	}
+	s.turn.end()
+	return nil
+}
+
+// checkSwitch returns nil if the partner can take over, and check agrees. The caller holds the
+// mutex.
+func (s *Supervisor) checkSwitch(check func(*snapshot) error) error {
 	if !s.state.isMember() {
 		return errSingle
 	}
@@ -62,7 +83,6 @@ func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
 		return api.Advise(fmt.Errorf("%w: %s could not take over: %s", api.ErrConflict, s.state.Partner.Name, obstacle), "%s", obstacleAdvice)
 	}
 
-	s.turn.end()
 	return nil
 }
 

@@ -45,6 +45,8 @@ type report struct {
 	Witness  string        `json:"witness"`
 	Resync   *api.Progress `json:"resync,omitempty"`
 	Obstacle string        `json:"obstacle,omitempty"` // why the secondary could not start a gateway
+	Space    *api.Space    `json:"space,omitempty"`
+	Full     bool          `json:"full,omitempty"` // the secondary's mirror has failed for lack of space
 }
 
 // hostList is the list of the connections at the service address.
@@ -289,6 +291,8 @@ func (s *Supervisor) sendBeats(c *session) {
 				Witness:  s.reachable.Load().state,
 				Resync:   s.seen.Load().resyncProgress(),
 				Obstacle: *s.obstacle.Load(),
+				Space:    s.ownSpace.Load(),
+				Full:     s.mirrorFull.Load(),
 			},
 		}
 

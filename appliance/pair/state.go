@@ -41,6 +41,10 @@ type state struct {
 	// Lost lists the directories in which this member has lost data that the partner may have. The
 	// next resync keeps the partner's copies.
 	Lost []string `json:"lost,omitempty"`
+
+	// YieldedForSpace is when this member last gave up the primary's role for lack of space. It is
+	// zero once the member has space again.
+	YieldedForSpace time.Time `json:"yielded_for_space,omitzero"`
 }
 
 // partner is the other member.
@@ -183,11 +187,21 @@ func (file *stateFile) write(st state, to ...int) error {
 // IsMember reports whether dir holds the state of a gateway that belongs to a pair. A state that
 // cannot be read counts as such.
 func IsMember(dir string) bool {
+	st, err := peekState(dir)
+	if err != nil {
+		return HasState(dir)
+	}
+	return st.isMember()
+}
+
+// peekState reads the state in dir without changing its file.
+func peekState(dir string) (state, error) {
 	f, err := os.Open(filepath.Join(dir, stateName))
 	if err != nil {
-		return false
+		return state{}, err
 	}
 	defer f.Close()
+
 	st, _, err := readState(f)
-	return err != nil || st.isMember()
+	return st, err
 }

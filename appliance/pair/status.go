@@ -23,41 +23,67 @@ func (s *Supervisor) Status() api.Pair {
 		return p
 	}
 
-	p.State, p.Role, p.Generation = seen.pairState(), roleOf(seen.view.Serving), st.Record.Generation
-	p.Witness, p.CopiedBytes, p.Verified, p.Resync = s.reachable.Load().state, s.copiedBytes.Load(), s.verified.Load(), seen.resyncProgress()
+	p.State = seen.pairState()
+	p.Role = roleOf(seen.view.Serving)
+	p.Generation = st.Record.Generation
+	p.Witness = s.reachable.Load().state
+	p.CopiedBytes = s.copiedBytes.Load()
+	p.Verified = s.verified.Load()
+	p.Resync = seen.resyncProgress()
 
+	other, condition := seen.partnerReports()
+	ownDisk := namedDisk{s.ownDisk(), s.opt.Name}
+	otherDisk := namedDisk{s.partnerDisk(seen), cmp.Or(other.Name, st.Partner.Name)}
 	p.Members = []api.PairMember{{
 		Name:    s.opt.Name,
 		Role:    p.Role,
 		Link:    st.Link.String(),
 		Version: s.opt.Version,
 		Online:  true,
+		Space:   ownDisk.space,
 	}}
 
-	other, condition := seen.partnerReports()
 	if st.hasPartner() {
 		m := api.PairMember{
-			Name:    cmp.Or(other.Name, st.Partner.Name),
+			Name:    otherDisk.member,
 			Link:    st.Partner.Link.String(),
 			Version: other.Version,
+			Space:   otherDisk.space,
 		}
 		if partner := seen.view.Partner; partner != nil {
-			m.Online, m.Role = true, roleOf(partner.Serving)
+			m.Online = true
+			m.Role = roleOf(partner.Serving)
 			p.RoundTripSeconds = time.Duration(seen.session.roundTrip.Load()).Seconds()
 		}
 		p.Members = append(p.Members, m)
 	}
 
+	// Both members judge the secondary by the same facts.
 	secondary := condition
+	primaryDisk, secondaryDisk := ownDisk, otherDisk
 	if !seen.view.Serving {
 		secondary = report{Carrier: s.network.Load().carrier, Witness: p.Witness, Obstacle: *s.obstacle.Load()}
+		primaryDisk, secondaryDisk = otherDisk, ownDisk
 		if p.State == api.PairResyncing {
 			p.Resync = condition.Resync
 		}
 	}
 
-	p.Takeover = p.State == api.PairPaired && secondary.Carrier && secondary.Witness == api.WitnessReachable && secondary.Obstacle == "" && !st.Differ
-	p.Problems = slices.Concat(s.syncProblems(seen, p, secondary), s.witnessProblems(p, secondary), s.settingProblems(seen, other))
+	hasCopy := p.State == api.PairPaired && !st.Differ
+	connected := secondary.Carrier && secondary.Witness == api.WitnessReachable
+	p.Takeover = hasCopy && connected && secondary.Obstacle == "" && !secondaryDisk.isShort()
+
+	// A lack of space explains why the copies are not in sync, but a pair that serves no hosts has
+	// a more urgent problem.
+	space := spaceProblems(p.State, primaryDisk, secondaryDisk)
+	sync := s.syncProblems(seen, p, secondary)
+	if p.State == api.PairDisconnected {
+		p.Problems = slices.Concat(sync, space)
+	} else {
+		p.Problems = slices.Concat(space, sync)
+	}
+
+	p.Problems = slices.Concat(p.Problems, s.witnessProblems(p, secondary), s.settingProblems(seen, other))
 	for i := range p.Problems {
 		p.Problems[i].State = cmp.Or(p.Problems[i].State, api.HealthDegraded)
 	}
@@ -124,7 +150,7 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 		h.Reason, h.Action = "the secondary has no carrier in the hosts' network, so hosts could not reach it", "check its network cable and switch port"
 	case api.PairWaiting:
 		h.Reason = "no secondary has joined the pair yet, so nothing takes over if this gateway fails"
-		h.Action = api.Steps(api.Step("on the second machine, run", "weir pair join TOKEN --data DIR"), api.Step("for a new token, run here", "weir pair init"))
+		h.Action = api.Steps(api.PairJoinAction, api.Step("for a new token, run here", "weir pair init"))
 	case api.PairResyncing:
 		h.Reason = "the secondary is catching up, and cannot take over yet" + fault
 		h.Action = api.Step("keep the primary running; to see the progress", "weir pair status --watch")

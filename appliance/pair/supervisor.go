@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/address"
+	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/mirror"
 	"github.com/weirstor/weir/target/backoff"
@@ -32,6 +33,10 @@ type Options struct {
 	// CheckStart returns the reason why the secondary could not start a gateway, as far as that is
 	// known without a start.
 	CheckStart func() error
+	// MeasureSpace describes the file system of the volumes, or returns nil. Calls do not overlap.
+	MeasureSpace func() *api.Space
+	// SharedSettings returns the settings with which a second gateway is set up.
+	SharedSettings func() (link.Settings, error)
 
 	Name     string                   // of this machine
 	Version  string                   // of this program
@@ -66,6 +71,10 @@ type Supervisor struct {
 	ownHello    atomic.Pointer[hello]
 	verified    atomic.Pointer[api.PairVerification]
 	copiedBytes atomic.Int64 // by resyncs that have ended
+
+	ownSpace        atomic.Pointer[api.Space]
+	mirrorFull      atomic.Bool // see disk.full
+	lastPartnerDisk atomic.Pointer[diskReport]
 
 	requests  sync.Mutex // serializes Init and Remove
 	inSession sync.Mutex // held from a session's LinkUp to its LinkDown
@@ -166,6 +175,7 @@ func (s *Supervisor) startTasks() {
 	s.tasks.Go(s.dial)
 	s.tasks.Go(s.probeWitness)
 	s.tasks.Go(s.watchNetwork)
+	s.tasks.Go(s.watchSpace)
 	s.tasks.Go(s.verifyRegularly)
 	s.tasks.Go(s.watchCopies)
 	s.tasks.Go(func() {
@@ -328,14 +338,19 @@ func (s *Supervisor) diskFailed(err error) {
 	s.yieldForDisk(err)
 }
 
-// yieldForDisk ends the process. It first tries to mark a paired copy as stale, because the member
-// would otherwise compete for the primary's role after its restart. The caller holds the mutex.
+// yieldForDisk ends the process. The caller holds the mutex.
 func (s *Supervisor) yieldForDisk(err error) {
+	s.markStale()
+	s.exitForDisk(err)
+}
+
+// markStale keeps a paired member that is about to exit from competing for the primary's role after
+// its restart. The caller holds the mutex.
+func (s *Supervisor) markStale() {
 	if s.state.Record.State == vote.Paired {
 		s.state.Record.State = vote.Stale
 		s.mustSave()
 	}
-	s.exitForDisk(err)
 }
 
 func (s *Supervisor) exitForDisk(err error) {

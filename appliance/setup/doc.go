@@ -6,6 +6,9 @@
 // volumes only when the first such volume is created. Without libvirt, it is prepared only for
 // attached volumes.
 //
+// With the token of a pair, a source host becomes the secondary of another one, and takes its
+// settings and hooks.
+//
 // A host can have both roles, so that two sites protect each other. It then runs two gateways,
 // because each direction is a cluster of its own: a single cluster would lose its majority together
 // with a site.

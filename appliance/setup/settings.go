@@ -60,6 +60,16 @@ func (s *settings) parse(text []byte) error {
 
 func (s *settings) certs() string { return cmp.Or(s.Certs, filepath.Join(s.role.Data(), "certs")) }
 
+// has reports whether the file has a key at the top level.
+func (s *settings) has(key string) bool {
+	for entry := range slices.Chunk(s.document.Content[0].Content, 2) {
+		if entry[0].Value == key {
+			return true
+		}
+	}
+	return false
+}
+
 // set changes a key at the top level.
 func (s *settings) set(key string, value *yaml.Node) {
 	top := s.document.Content[0]

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/target/backoff"
@@ -42,6 +43,7 @@ type Options struct {
 	Address string // HOST or HOST:PORT at which source hosts reach the node
 	Standby string // directory for standby disks
 	Console string // opens the admin ports to the network: the host name or address that browsers use, or AutoHost
+	Link    string // IP or IP:PORT of a secondary's end of the mirror link
 
 	NBD            bool // the gateway of a standby host also serves NBD
 	ReplaceStandby bool // the standby host that the gateway has joined is lost
@@ -52,6 +54,12 @@ type Options struct {
 	// InitCluster and Join store certificates in dir, as the owner of its nearest existing parent.
 	InitCluster func(dir, name string) error
 	Join        func(ctx context.Context, dir, token, name string, via []string) error
+
+	// JoinPair makes the directory data that of a secondary, as the owner of its nearest existing
+	// parent.
+	JoinPair func(ctx context.Context, data, token, link string) (warning string, err error)
+	// Warn shows a problem that does not stop the set-up.
+	Warn func(text string)
 }
 
 // Change is one step of a set-up. Steps must be applied in order.
@@ -60,14 +68,11 @@ type Change struct {
 	Apply func(context.Context) error
 }
 
-// Source returns the changes that make this computer a source host. The token may be empty if its
-// gateway has already joined.
+// Source returns the changes that make this computer a source host. With the token of a pair, its
+// gateway becomes the secondary. The token may be empty if the gateway has already joined.
 func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	p, err := newPlanner(ctx, o, sourceHost)
 	if err != nil {
-		return nil, err
-	}
-	if err := p.checkToken(token); err != nil {
 		return nil, err
 	}
 
@@ -77,12 +82,14 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 		p.gateway.set("providers", list(via...))
 	}
 
-	if p.gateway.identity == nil { // first, so that a refused token leaves nothing to undo
-		p.add(func(ctx context.Context) error { return p.join(ctx, token, via) }, "Join the cluster as gateway %s.", p.Name)
-	} else if o.ReplaceStandby {
-		if err := p.replaceStandby(ctx, token, via); err != nil {
-			return nil, err
-		}
+	// Joining comes first, so that a refused token leaves nothing to undo.
+	if IsPairToken(token) {
+		err = p.joinPair(ctx, token)
+	} else {
+		err = p.joinCluster(ctx, token, via)
+	}
+	if err != nil {
+		return nil, err
 	}
 
 	p.linkSource(sourceHost)
@@ -94,6 +101,33 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 		return nil, err
 	}
 	return p.changes, nil
+}
+
+// joinCluster plans the step that gives the gateway its certificate.
+func (p *planner) joinCluster(ctx context.Context, token string, via []string) error {
+	g := p.gateway
+	if p.Link != "" {
+		return fmt.Errorf("%w: --link needs a token from weir pair init", api.ErrInvalid)
+	}
+
+	newSecondary := g.identity == nil && pair.IsMember(g.pairDir())
+	if newSecondary && token == "" {
+		return nil
+	}
+	if newSecondary {
+		return api.Advise(fmt.Errorf("%w: this gateway is the secondary of a pair, and gets its certificate from the primary", api.ErrConflict),
+			"nothing was changed; repeat the command with the token of the pair, or without a token")
+	}
+
+	if err := p.checkToken(token); err != nil {
+		return err
+	}
+	if g.identity == nil {
+		p.add(func(ctx context.Context) error { return p.join(ctx, token, via) }, "Join the cluster as gateway %s.", p.Name)
+	} else if p.ReplaceStandby {
+		return p.replaceStandby(ctx, token, via)
+	}
+	return nil
 }
 
 var tokenAdvice = api.Step("to get the line for a source host, run on the standby host", "weir setup standby")

@@ -273,6 +273,14 @@ func (s *Overview) gatherStatus() api.Status {
 		OldestRelease: daemon.OldestReleaseFor(s.proc.Config.Data),
 	}
 
+	if s.proc.Secondary != nil && st.Pair != nil && len(st.Pair.Members) > 0 { // it has started nothing but its admin port
+		own := st.Pair.Members[0]
+		st.Node = cmp.Or(st.Node, own.Name)
+		if own.Space != nil {
+			st.Space = []api.Space{*own.Space}
+		}
+	}
+
 	if s.proc.CheckStarted() != nil {
 		st.Health = s.health(&st)
 		return st

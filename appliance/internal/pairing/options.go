@@ -10,9 +10,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/pair"
+	"github.com/weirstor/weir/appliance/pair/link"
+	"github.com/weirstor/weir/appliance/space"
 	"github.com/weirstor/weir/intercept/mirror"
 )
 
@@ -29,23 +32,43 @@ func Dir(data string) string { return filepath.Join(data, daemon.PairDir) }
 func Options(cfg config.Config, version string, log *slog.Logger, event func(level, kind, text string)) pair.Options {
 	name, _ := os.Hostname() // the status also shows the link address
 	return pair.Options{
-		Data:        cfg.Data,
-		Dir:         Dir(cfg.Data),
-		IsLocal:     daemon.IsLocal,
-		Providers:   cfg.Providers,
-		Groups:      GroupsDir,
-		CheckStart:  func() error { return checkStart(cfg) },
-		Guard:       func(name string) mirror.Guard { return guardOf(cfg.Data, name) },
-		Certs:       func() string { return daemon.GatewayCertsDir(cfg) },
-		Name:        name,
-		Version:     version,
-		Settings:    func() map[string]string { return settingDigests(cfg) },
-		Timeout:     time.Duration(cfg.Pair.Timeout),
-		ResyncRate:  int64(cfg.Pair.ResyncRate),
-		VerifyEvery: time.Duration(cfg.ScrubEvery),
-		AddressHook: func(service netip.Prefix) func(context.Context, bool) error { return addressHook(cfg.Data, service) },
-		Log:         log,
-		Event:       event,
+		Data:           cfg.Data,
+		Dir:            Dir(cfg.Data),
+		IsLocal:        daemon.IsLocal,
+		Providers:      cfg.Providers,
+		Groups:         GroupsDir,
+		CheckStart:     func() error { return checkStart(cfg) },
+		MeasureSpace:   spaceMeter(cfg.Data),
+		SharedSettings: func() (link.Settings, error) { return sharedSettings(cfg) },
+		Guard:          func(name string) mirror.Guard { return guardOf(cfg.Data, name) },
+		Certs:          func() string { return daemon.GatewayCertsDir(cfg) },
+		Name:           name,
+		Version:        version,
+		Settings:       func() map[string]string { return settingDigests(cfg) },
+		Timeout:        time.Duration(cfg.Pair.Timeout),
+		ResyncRate:     int64(cfg.Pair.ResyncRate),
+		VerifyEvery:    time.Duration(cfg.ScrubEvery),
+		AddressHook:    func(service netip.Prefix) func(context.Context, bool) error { return addressHook(cfg.Data, service) },
+		Log:            log,
+		Event:          event,
+	}
+}
+
+// spaceMeter returns a function for pair.Options.MeasureSpace.
+func spaceMeter(data string) func() *api.Space {
+	var watch space.Watch
+	places := []space.Place{
+		{Path: data, Use: api.SpaceData},
+		{Path: filepath.Join(data, GroupsDir), Use: api.SpaceData}, // listed only if it is another file system
+	}
+
+	return func() *api.Space {
+		watch.Measure(time.Now(), places)
+		all := watch.Latest()
+		if len(all) == 0 {
+			return nil
+		}
+		return &all[len(all)-1]
 	}
 }
 

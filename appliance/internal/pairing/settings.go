@@ -18,7 +18,7 @@ import (
 )
 
 // machineSettings are the settings that may differ between the gateways of a pair.
-var machineSettings = []string{"data", "name", "certs", "token_file", "memory", "hosts", "providers", "pair", "admin", "admin_tls_cert", "admin_tls_key"}
+var machineSettings = []string{"data", "name", "certs", "token_file", "memory", "scratch", "hosts", "providers", "pair", "admin", "admin_tls_cert", "admin_tls_key"}
 
 // settingDigests returns a digest of each setting that a takeover should not change, by its key,
 // and one of all hooks. Settings that name a file count by the file's content, and listen addresses
@@ -81,15 +81,25 @@ func fileDigest(path string) string {
 	return digest(string(content))
 }
 
-// hooksDigest covers the executable files, because hooks may keep logs or state next to themselves.
 func hooksDigest(dir string) string {
 	var list string
+	for _, name := range hookNames(dir) {
+		if name != addressHookName {
+			list += fmt.Sprintln(name, fileDigest(filepath.Join(dir, name)))
+		}
+	}
+	return digest(list)
+}
+
+// hookNames lists the executable files below dir, because hooks may keep logs or state next to
+// themselves.
+func hookNames(dir string) (names []string) {
 	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, _ error) error {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 && name != addressHookName {
-			list += fmt.Sprintln(name, fileDigest(path))
+		info, err := os.Stat(filepath.Join(dir, name))
+		if err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			names = append(names, name)
 		}
 		return nil
 	})
-	return digest(list)
+	return names
 }

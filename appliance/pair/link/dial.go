@@ -20,24 +20,26 @@ const handshakeTimeout = 5 * time.Second
 // the network does.
 const connectTimeout = 2 * time.Second
 
-// preface is the first message on a connection. It either opens a connection of a link, or asks to
-// join.
+// preface is the first message on a connection. It opens a connection of a link, asks to join, or
+// asks for the settings.
 type preface struct {
 	Version int `json:"version"`
 
 	Link  string `json:"link,omitempty"` // random, and the same for all connections of a link
 	Index int    `json:"index,omitempty"`
 
-	Join  *Applicant `json:"join,omitempty"`
-	Proof []byte     `json:"proof,omitempty"`
+	Join     *Applicant `json:"join,omitempty"`
+	Settings bool       `json:"settings,omitempty"`
+	Proof    []byte     `json:"proof,omitempty"`
 }
 
 // reply answers a preface.
 type reply struct {
 	Refusal *Refusal `json:"refusal,omitempty"`
 
-	Welcome *Welcome `json:"welcome,omitempty"`
-	Proof   []byte   `json:"proof,omitempty"`
+	Welcome  *Welcome `json:"welcome,omitempty"`
+	Settings bool     `json:"settings,omitempty"` // the request for them was understood; they follow unless it is refused
+	Proof    []byte   `json:"proof,omitempty"`
 }
 
 // Refusal is the reason why the peer has refused a connection.

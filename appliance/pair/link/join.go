@@ -35,6 +35,9 @@ func (t Token) String() string {
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s %s %s", t.Primary, t.Address, t.Secret))
 }
 
+// IsToken reports whether s is meant as a Token, even if it is damaged.
+func IsToken(s string) bool { return strings.HasPrefix(s, tokenPrefix) }
+
 // ParseToken is the inverse of Token.String.
 func ParseToken(s string) (t Token, err error) {
 	encoded, ok := strings.CutPrefix(s, tokenPrefix)
@@ -72,6 +75,7 @@ type Welcome struct {
 	ID        ID       `json:"-"` // taken from the connection
 	Name      string   `json:"name"`
 	Providers []string `json:"providers"`
+	Warning   string   `json:"warning,omitempty"` // for the applicant's operator
 }
 
 // The sides of a join. Their proofs differ, so that one cannot be sent back as the other.
@@ -119,9 +123,13 @@ func Join(ctx context.Context, key Key, t Token, a *Applicant) (Welcome, error) 
 	defer c.Close()
 
 	if r.Welcome == nil || !isProof(r.Proof, c.Conn, t.Secret, sidePrimary) {
-		return Welcome{}, &Refusal{Reason: fmt.Sprintf("the gateway at %s is not the one that created the token", t.Primary)}
+		return Welcome{}, wrongPrimary(t)
 	}
 
 	r.Welcome.ID = primary
 	return *r.Welcome, nil
+}
+
+func wrongPrimary(t Token) *Refusal {
+	return &Refusal{Reason: fmt.Sprintf("the gateway at %s is not the one that created the token", t.Primary)}
 }

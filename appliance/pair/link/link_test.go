@@ -35,6 +35,10 @@ func (m *member) Admit(id ID, _ Applicant) (Welcome, *Refusal) {
 	return Welcome{Name: "primary"}, nil
 }
 
+func (m *member) SharedSettings() (Settings, error) {
+	return Settings{Config: bytes.Repeat([]byte{'#'}, SettingsBytesMax)}, nil
+}
+
 func serve(t *testing.T, key Key, partner ID, secret string) (*member, netip.AddrPort) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -185,4 +189,20 @@ func FuzzReadPreface(f *testing.F) {
 			t.Errorf("%d bytes were read", read)
 		}
 	})
+}
+
+// Only the holder of the token gets the settings, and asking for them admits nobody.
+func TestSettingsNeedTheToken(t *testing.T) {
+	secret := strings.Repeat("s", SecretBytesMin)
+	m, address := serve(t, NewKey(), ID{}, secret)
+
+	got, err := FetchSettings(t.Context(), NewKey(), Token{Primary: address, Secret: secret})
+	if err != nil || len(got.Config) != SettingsBytesMax || len(m.admitted) > 0 {
+		t.Errorf("%d bytes of settings, %d admitted: %v", len(got.Config), len(m.admitted), err)
+	}
+
+	got, err = FetchSettings(t.Context(), NewKey(), Token{Primary: address, Secret: secret + "x"})
+	if _, refused := errors.AsType[*Refusal](err); !refused || got.Config != nil {
+		t.Errorf("with a wrong secret: %d bytes of settings, %v", len(got.Config), err)
+	}
 }

@@ -24,6 +24,8 @@ type Member interface {
 	// Admit records an applicant who knows the secret as the partner. An error is sent to the
 	// applicant.
 	Admit(ID, Applicant) (Welcome, *Refusal)
+	// SharedSettings returns the settings for an applicant who knows the secret.
+	SharedSettings() (Settings, error)
 }
 
 // handshakesMax bounds the connections that are not authenticated yet. Beyond it, the oldest one is
@@ -108,6 +110,9 @@ func (s *server) answer(c conn) (kept bool) {
 		r.Refusal = &Refusal{Reason: fmt.Sprintf("the gateways use versions %d and %d of the pair's protocol", version, p.Version), Advice: "install the same release on both"}
 	case p.Join != nil:
 		r = s.join(c, peer, p)
+	case p.Settings:
+		s.sendSettings(c, peer, p)
+		return false
 	case !s.member.IsPartner(peer):
 		r.Refusal = &Refusal{Reason: "this gateway was removed from the pair"}
 	default:
@@ -118,13 +123,15 @@ func (s *server) answer(c conn) (kept bool) {
 	return false
 }
 
+var tokenRefusal = &Refusal{
+	Reason: "the primary does not accept the token: it was used, replaced by a newer one, or has expired",
+	Advice: api.Step("create a new token on the primary", "weir pair init"),
+}
+
 func (s *server) join(c conn, peer ID, p preface) (r reply) {
 	secret := s.member.JoinSecret(peer)
 	if !isProof(p.Proof, c.Conn, secret, sideApplicant) {
-		return reply{Refusal: &Refusal{
-			Reason: "the primary does not accept the token: it was used, replaced by a newer one, or has expired",
-			Advice: api.Step("create a new token on the primary", "weir pair init"),
-		}}
+		return reply{Refusal: tokenRefusal}
 	}
 
 	w, refusal := s.member.Admit(peer, *p.Join)

@@ -51,9 +51,7 @@ func Evaluate(f *Facts) (out []Observation) {
 		out = append(out, observeNodes(c)...)
 	}
 
-	for _, s := range f.Status.Space {
-		out = append(out, observeSpace(s, f.StoreAction))
-	}
+	out = append(out, observeDisks(&f.Status, f.StoreAction)...)
 
 	for file, end := range f.Certificates {
 		verb := "expires"

@@ -44,7 +44,8 @@ func initCommand() *cobra.Command {
 			t, err := client.Do(c.Context(), d, calls.InitPair, in)
 			if err == nil && !r.JSON { // to standard error, so that a script can capture the token
 				fmt.Fprintf(c.ErrOrStderr(), "This gateway now also serves hosts at %s. The token is valid until %s.\n"+
-					"On the second machine, run:\n  weir pair join TOKEN --data DIR\n", t.Address, t.Expires.Local().Format(time.DateTime))
+					"On the second machine, run:\n  weir setup source TOKEN\n"+
+					"Without the Debian package, run instead:\n  weir pair join TOKEN --data DIR\n", t.Address, t.Expires.Local().Format(time.DateTime))
 			}
 			return t, err
 		}, func(p *output.Printer, t api.PairToken) { p.Line("%s", t.Token) }),
@@ -67,7 +68,7 @@ func statusCommand() *cobra.Command {
 func show(p *output.Printer, pair api.Pair) {
 	p.Line("%s", pair.Summary())
 	for i, m := range pair.Members {
-		p.Row(m.Name, output.OrDash(m.Role), m.Link, output.OrDash(m.Version), pair.MemberText(i))
+		p.Row(m.Name, output.OrDash(m.Role), m.Link, output.OrDash(m.Version), pair.MemberText(i), freeText(m))
 	}
 
 	if v := pair.Verified; v != nil && len(v.Differ) == 0 {
@@ -79,6 +80,13 @@ func show(p *output.Printer, pair api.Pair) {
 		p.Line("%s", h.Reason)
 		render.Advice(p, "  do: ", h.Action)
 	}
+}
+
+func freeText(m api.PairMember) string {
+	if m.Space == nil {
+		return output.OrDash("")
+	}
+	return output.USize(m.Space.FreeBytes) + " free"
 }
 
 func verifyCommand() *cobra.Command {

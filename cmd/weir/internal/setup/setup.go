@@ -25,7 +25,7 @@ type options struct {
 
 // Command returns weir setup.
 func Command() *cobra.Command {
-	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join, ActAsOwner: cli.ActAsOwner}}
+	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join, JoinPair: joinPair, ActAsOwner: cli.ActAsOwner}}
 	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
 		"own settings, and can be repeated at any time. A host can have both roles, so that two sites protect each other.\n" +
 		"Only VMs need libvirt. If you install it later, repeat the command."
@@ -45,16 +45,18 @@ func Command() *cobra.Command {
 	standby.Flags().BoolVar(&o.NBD, "nbd", false, "serve volumes that have failed over also over NBD, which has no secrets")
 
 	source := &cobra.Command{
-		Use:               "source [TOKEN]",
-		Short:             "Prepare this computer to serve volumes, and to protect its VMs",
-		Args:              cli.TokenArgs(cobra.MaximumNArgs(1)),
-		RunE:              o.source,
-		Long:              "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input." + common,
+		Use:   "source [TOKEN]",
+		Short: "Prepare this computer to serve volumes, and to protect its VMs",
+		Args:  cli.TokenArgs(cobra.MaximumNArgs(1)),
+		RunE:  o.source,
+		Long: "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input.\n" +
+			"With a token from weir pair init, the gateway becomes the secondary of that pair, and takes the primary's settings and hooks." + common,
 		Example:           "  weir setup source TOKEN\n  weir setup source --dry-run",
 		ValidArgsFunction: cli.Complete(cli.FreeText),
 	}
 
 	source.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which this host reaches the standby host (default: the address in the token)")
+	source.Flags().StringVar(&o.Link, "link", "", "for the secondary of a pair: `IP[:PORT]` of its end of the mirror link (default: the address from which it reaches the primary)")
 	source.Flags().BoolVar(&o.ReplaceStandby, "replace-standby", false, "give up a lost standby host, and send all data to that of TOKEN; protections and settings are kept")
 
 	c := &cobra.Command{
@@ -84,6 +86,12 @@ func join(ctx context.Context, dir, token, name string, via []string) error {
 	defer cli.ActAsOwner(dir)()
 	_, _, err := appliance.Join(ctx, dir, token, name, via)
 	return err
+}
+
+func joinPair(ctx context.Context, data, token, link string) (warning string, err error) {
+	defer cli.ActAsOwner(data)()
+	joined, err := appliance.JoinPair(ctx, data, token, link)
+	return joined.Warning, err
 }
 
 func (o *options) standby(c *cobra.Command, _ []string) error {
@@ -116,6 +124,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		}
 	}
 
+	o.Warn = func(text string) { fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", text) }
 	changes, err := setup.Source(c.Context(), o.Options, token)
 	if err != nil {
 		return err
@@ -125,6 +134,12 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 	}
 
 	return output.Print(c, false, nil, func(p *output.Printer) {
+		if setup.IsPairToken(token) {
+			p.Line("This gateway belongs to the pair. As the secondary, it copies the primary's data. To see the progress:")
+			p.Line("  weir pair status")
+			return
+		}
+
 		showConsoles(p, c.CommandPath(), setup.SourceConsoles(c.Context()))
 		if o.ReplaceStandby {
 			p.Line("This source host uses the new standby host. A machine has no recovery point until it is copied again. To see the progress:")
