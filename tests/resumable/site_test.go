@@ -59,10 +59,7 @@ func newSite(t *testing.T, small string) *site {
 	s.must(os.Mkdir(s.path("standby"), 0o700))
 
 	if small != "" {
-		testenv.NeedRoot(t, "mount a file system")
-		s.must(os.Mkdir(s.path(small), 0o700))
-		s.must(syscall.Mount("tmpfs", s.path(small), "tmpfs", 0, fmt.Sprint("mode=700,size=", dataBytes)))
-		t.Cleanup(func() { s.must(syscall.Unmount(s.path(small), syscall.MNT_DETACH)) })
+		s.mountDisk(small)
 	}
 
 	address := testenv.Address(t)
@@ -75,6 +72,19 @@ func newSite(t *testing.T, small string) *site {
 	s.start(node, "provider", "--listen", address, "--advertise", s.link.Addr(), "--bootstrap", "--replicas", "1")
 	s.startGateway(home)
 	return s
+}
+
+// otherFiles is the directory of another program in a daemon's file system. A pair does not mirror
+// it.
+const otherFiles = "/lost+found"
+
+// mountDisk gives a daemon a file system of its own.
+func (s *site) mountDisk(name string) {
+	testenv.NeedRoot(s.T, "mount a file system")
+	s.must(os.Mkdir(s.path(name), 0o700))
+	s.must(syscall.Mount("tmpfs", s.path(name), "tmpfs", 0, fmt.Sprint("mode=700,size=", dataBytes)))
+	s.Cleanup(func() { s.must(syscall.Unmount(s.path(name), syscall.MNT_DETACH)) })
+	s.must(os.Mkdir(s.path(name+otherFiles), 0o700))
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
@@ -132,7 +142,11 @@ func (s *site) launch(name string, spec harness.Spec) {
 type command struct{ at, words string }
 
 func (s *site) try(ctx context.Context, c command) (string, error) {
-	return harness.Run(ctx, append(strings.Fields(s.binary+" "+c.words), "--data", s.path(c.at))...)
+	data := s.path(c.at)
+	if d := s.daemons[c.at]; d != nil { // after a takeover, it is that of the partner
+		data = d.Data
+	}
+	return harness.Run(ctx, append(strings.Fields(s.binary+" "+c.words), "--data", data)...)
 }
 
 func (s *site) weir(at, words string) {
@@ -265,7 +279,7 @@ func (s *site) fill(name string) {
 
 func (s *site) takeFreeSpace(name string) {
 	s.Helper()
-	f, err := os.OpenFile(s.path(name+"/other-program"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(s.path(name+otherFiles+"/other-program"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	s.must(err)
 	defer f.Close()
 	for err == nil {

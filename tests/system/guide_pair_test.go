@@ -260,11 +260,11 @@ func TestGuidePair(t *testing.T) {
 	s.must(err)
 
 	for onPage, here := range map[string]string{
-		"gw1":                   name,
-		"gw2":                   name,
-		"10.1.0.50":             harness.SpareAddress,
-		"/var/lib/weir/gateway": s.data("gw2"),
-		"weir pair join -":      strings.Join(s.net.On("gw2", "weir pair join -"), " "),
+		"gw1":              name,
+		"gw2":              name,
+		"10.1.0.50":        harness.SpareAddress,
+		"/srv/weir":        s.data("gw2"),
+		"weir pair join -": strings.Join(s.net.On("gw2", "weir pair join -"), " "),
 	} {
 		r.Replace(onPage, here)
 	}
@@ -273,6 +273,7 @@ func TestGuidePair(t *testing.T) {
 	r.On("gw2", s.data("gw2"))
 	r.Run("init")
 	s.weir("gw1", 0, "no secondary has joined", "pair", "status")
+	r.Take("setup source") // it needs the package
 	r.Run("join")
 	token, err := os.ReadFile(filepath.Join(r.Dir, "token.txt"))
 	s.must(err)
@@ -293,6 +294,8 @@ func TestGuidePair(t *testing.T) {
 	s.weir("gw1", 5, "already has the partner", "pair", "init")
 	s.weir("gw2", 0, "secondary; paired", "status", "--check")
 	s.get("gw2", "/metrics", "\nweir_pair_primary 0\n")
+	s.get("gw2", "/metrics", "\nweir_filesystem_free_bytes{")
+	s.get("gw1", "/metrics", `link="`+s.net.Address("gw2")+`:8482"`)
 	s.get("gw2", "/", "This gateway is the secondary")
 	s.get("gw1", "/pair", "Switch roles")
 	s.weir("gw2", 3, "the secondary of a pair", "volume", "create", "db", "1M")

@@ -8,12 +8,10 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/iscsi/initiator"
-	"github.com/weirstor/weir/target/iscsi/scsi"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
@@ -77,23 +75,11 @@ func (d *reconnecting) do(request func(hostConnection) error) error {
 			return err
 		}
 
-		switch err = request(conn); {
-		case errors.Is(err, errLost):
-			broken = conn
-		case isNoSpace(err) && d.host.mayBeFull.Load():
-			d.host.refused.Add(1)
-			if backoff.Sleep(d.host.ctx, pairHostPace) != nil {
-				return err
-			}
-		default:
+		if err := request(conn); !errors.Is(err, errLost) {
 			return err
 		}
+		broken = conn
 	}
-}
-
-func isNoSpace(err error) bool {
-	var status *initiator.StatusError
-	return errors.Is(err, syscall.ENOSPC) || errors.As(err, &status) && status.Code() == scsi.SpaceAllocationFailed
 }
 
 func (d *reconnecting) WriteAt(p []byte, off int64, fua bool) error {
@@ -118,19 +104,18 @@ func (d *reconnecting) ReadAt(p []byte, off int64) error {
 // pairHost runs the stamped workload at the service address. It also writes a counter, and checks
 // that no read returns a value below one that was acknowledged before the read began.
 type pairHost struct {
-	rig            *pairRig
-	ctx            context.Context
-	rng            *rand.Rand
-	history        *stamp.History
-	volumes        [2]*reconnecting
-	counter        *reconnecting
-	stopWorkload   context.CancelFunc
-	workers        sync.WaitGroup
-	failure        atomic.Pointer[error]
-	acknowledged   atomic.Uint64 // the counter's value
-	reads, refused atomic.Int64
-	mayBeFull      atomic.Bool // "no space" is an expected reply
-	pause          atomic.Int64
+	rig          *pairRig
+	ctx          context.Context
+	rng          *rand.Rand
+	history      *stamp.History
+	volumes      [2]*reconnecting
+	counter      *reconnecting
+	stopWorkload context.CancelFunc
+	workers      sync.WaitGroup
+	failure      atomic.Pointer[error]
+	acknowledged atomic.Uint64 // the counter's value
+	reads        atomic.Int64
+	pause        atomic.Int64
 }
 
 func newPairHost(r *pairRig, rng *rand.Rand) *pairHost {

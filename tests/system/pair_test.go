@@ -129,15 +129,13 @@ func (r *pairRig) repair() {
 	}
 }
 
-// fillDisk leaves a gateway no free space until the host is refused, or the pair is no longer in
-// sync.
+// fillDisk leaves a gateway no free space until the pair is no longer in sync, or the other gateway
+// has taken over.
 func (r *pairRound) fillDisk(m *pairMember) {
 	disk := filepath.Dir(m.spec.Data)
 	var st syscall.Statfs_t
 	r.must(syscall.Statfs(disk, &st))
-	r.host.mayBeFull.Store(true)
 
-	refused := r.host.refused.Load()
 	r.host.await("the full disk has an effect", func() bool {
 		// The size follows the usage, because the gateway frees space by itself. The call fails if
 		// the usage has grown meanwhile.
@@ -145,10 +143,9 @@ func (r *pairRound) fillDisk(m *pairMember) {
 		r.must(syscall.Statfs(disk, &now))
 		_ = syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", now.Blocks-now.Bfree))
 		p, err := r.primary.status()
-		return r.host.refused.Load() > refused || err == nil && p.State != api.PairPaired
+		return err == nil && (p.State != api.PairPaired || p.Role != api.PairPrimary)
 	})
 
-	r.t.Logf("%d requests were refused for lack of space", r.host.refused.Load()-refused)
 	r.must(syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", st.Blocks)))
 }
 
@@ -243,7 +240,6 @@ func (r *pairRig) round(host *pairHost, f pairFault) time.Duration {
 	r.paired()
 	host.progress(3)
 	host.stopAndCheck()
-	host.mayBeFull.Store(false)
 	r.checkEqual()
 	return pause
 }

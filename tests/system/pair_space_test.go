@@ -1,0 +1,217 @@
+package system
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	nbd "github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+const (
+	bulkVolumeBytes = 96 << 20
+	nearlyFullBytes = 10 << 20
+	ampleBytes      = 512 << 20
+)
+
+// leaveFree resizes the member's file system so that n bytes are free.
+func (m *pairMember) leaveFree(n int64) {
+	disk := filepath.Dir(m.spec.Data)
+	testenv.Eventually(m.rig.t, "the disk is resized", func() error {
+		var st syscall.Statfs_t
+		m.rig.must(syscall.Statfs(disk, &st))
+		return syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("size=", int64(st.Blocks-st.Bfree)*st.Bsize+n))
+	})
+}
+
+// awaitProblem waits until the member's view of the pair has a problem with the given text.
+func (m *pairMember) awaitProblem(text string) (p api.Pair) {
+	m.rig.t.Helper()
+	testenv.Eventually(m.rig.t, m.name+" reports "+text, func() (err error) {
+		p, err = m.status()
+		if err == nil && !strings.Contains(fmt.Sprint(p.Problems), text) {
+			err = fmt.Errorf("%s: %v", p.Summary(), p.Problems)
+		}
+		return err
+	})
+	return p
+}
+
+// bulkHost writes large amounts to the volume bulk. It reconnects, but fails at any error reply.
+type bulkHost struct {
+	rig    *pairRig
+	volume *reconnecting
+	model  []byte
+	writes uint64
+}
+
+// newBulkRig returns a pair with the volumes of a pairHost and a bulkHost, or nil as newPairRig
+// does.
+func newBulkRig(t *testing.T) (*pairRig, *pairHost, *bulkHost) {
+	r := newPairRig(t, append([]string{"--volume", fmt.Sprint("bulk:", bulkVolumeBytes)}, pairHostFlags...)...)
+	if r == nil {
+		return nil, nil, nil
+	}
+	r.join(r.b, r.initPair())
+	r.paired()
+
+	host := newPairHost(r, newRand(t))
+	dial := func() (hostConnection, error) {
+		c, err := nbd.Dial(pairNBD, "bulk")
+		return nbdDevice{c}, err
+	}
+	return r, host, &bulkHost{rig: r, volume: &reconnecting{host: host, dial: dial}, model: make([]byte, bulkVolumeBytes)}
+}
+
+func (h *bulkHost) write(off, n int64) {
+	h.rig.t.Helper()
+	for end := off + n; off < end; off += 1 << 20 {
+		h.writes++
+		data := pattern(h.writes, 1<<20)
+		h.rig.must(h.volume.WriteAt(data, off, false))
+		copy(h.model[off:], data)
+	}
+}
+
+func (h *bulkHost) check() {
+	h.rig.t.Helper()
+	got := make([]byte, 1<<20)
+	for off := 0; off < len(h.model); off += len(got) {
+		h.rig.must(h.volume.ReadAt(got, int64(off)))
+		if !bytes.Equal(got, h.model[off:][:len(got)]) {
+			h.rig.t.Fatalf("the volume differs from the host's writes at offset %d", off)
+		}
+	}
+}
+
+// With each member nearly full in turn, hosts write more than that member can take. No write fails
+// or is lost, and the status names the member.
+//
+//weir:extra
+func TestPairWithAShortMember(t *testing.T) {
+	r, host, bulk := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	const amount = bulkVolumeBytes / 2
+	primary, secondary := r.paired()
+	host.start()
+	secondary.leaveFree(4 * nearlyFullBytes)
+	for _, m := range []*pairMember{primary, secondary} {
+		if p := m.awaitProblem("could not take the hosts' writes"); p.Takeover {
+			t.Errorf("%s reports %s", m.name, p.Summary())
+		}
+	}
+	if out, err := primary.try("pair", "switch"); err == nil || !strings.Contains(out, "short of disk space") {
+		t.Errorf("a switch to the short secondary: %s, %v", out, err)
+	}
+	if out, _ := secondary.try("status"); strings.HasPrefix(out, "weir  ") || !strings.Contains(out, "free of") {
+		t.Errorf("the secondary's status lacks its name or its disk:\n%s", out)
+	}
+
+	bulk.write(0, amount)
+	primary.awaitProblem("cannot catch up")
+	secondary.leaveFree(ampleBytes)
+	primary, secondary = r.paired()
+
+	testenv.Progress(t, "the primary is short")
+	primary.leaveFree(nearlyFullBytes)
+	bulk.write(amount, amount)
+	secondary.awaitProblem("cannot catch up")
+	host.stopAndCheck()
+	bulk.check()
+
+	primary.leaveFree(ampleBytes)
+	r.checkEqual()
+	r.onPrimary("wait", "--all")
+	r.onPrimary("verify")
+	r.checkReplicationContinued()
+}
+
+// While both members are short, the role stays where it is. It moves once the secondary has space,
+// even without the witness.
+//
+//weir:full-only
+func TestPairWithTwoShortMembers(t *testing.T) {
+	r, host, _ := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	host.start()
+	host.progress(5)
+	primary, secondary := r.paired()
+	secondary.leaveFree(4 * nearlyFullBytes)
+	primary.leaveFree(2 * nearlyFullBytes)
+	primary.awaitProblem("the hosts' writes may fail")
+	host.progress(250) // these writes outlast the measurements that precede a handover
+	if log, _ := os.ReadFile(primary.spec.Log); bytes.Contains(log, []byte("so it stops")) {
+		t.Fatal("the primary has handed over to a short secondary")
+	}
+
+	r.must(r.provider.Stop())
+	secondary.leaveFree(ampleBytes)
+	secondary.await(api.PairPrimary, api.PairAlone, api.PairResyncing, api.PairPaired)
+	host.progress(5)
+	host.stopAndCheck()
+}
+
+// A secondary that was away has space only for the primary's present data. It catches up, although
+// the host has discarded at high offsets and written at low ones.
+//
+//weir:full-only
+func TestPairResyncFreesFirst(t *testing.T) {
+	r, _, bulk := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	const amount = bulkVolumeBytes / 2
+	bulk.write(amount, amount)
+	r.onPrimary("wait", "--all")
+	primary, secondary := r.paired()
+	awaitDestaged := func(state string, ok func(data int64) bool) {
+		testenv.Until(t, state, func() bool { return ok(firstData(r, primary)) })
+	}
+	awaitDestaged("the data is in the base", func(data int64) bool { return data == amount })
+
+	secondary.stop()
+	r.must(bulk.volume.do(func(c hostConnection) error { return nbdLost(c.(nbdDevice).Trim(amount, amount)) }))
+	clear(bulk.model)
+	bulk.write(0, amount)
+	primary.weir("wait", "--all")
+	awaitDestaged("the new data is in the base", func(data int64) bool { return data == 0 })
+
+	secondary.leaveFree(amount / 2)
+	secondary.start()
+	r.checkEqual()
+	bulk.check()
+}
+
+// firstData returns the offset of the first data in the base of the volume bulk, or -1.
+func firstData(r *pairRig, m *pairMember) int64 {
+	const seekData = 3 // SEEK_DATA
+	bases, err := filepath.Glob(filepath.Join(m.spec.Data, "groups/main/base-*.raw"))
+	r.must(err)
+
+	for _, path := range bases {
+		if info, err := os.Stat(path); err != nil || info.Size() != bulkVolumeBytes {
+			continue
+		}
+		f, err := os.Open(path)
+		r.must(err)
+		off, err := f.Seek(0, seekData)
+		if errors.Join(err, f.Close()) == nil {
+			return off
+		}
+	}
+	return -1
+}
