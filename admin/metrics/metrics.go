@@ -105,7 +105,7 @@ var allMetrics = []*metric{
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,
 	pairStateMetric, pairPrimaryMetric, pairTakeoverMetric, pairWitnessMetric, pairGenerationMetric, pairRoundTripMetric, pairResyncMetric,
-	pairCopiedMetric, pairProblemMetric,
+	pairCopiedMetric, pairDiskSizeMetric, pairDiskFreeMetric, pairProblemMetric,
 	groupNameMetric, volumeNameMetric,
 }
 

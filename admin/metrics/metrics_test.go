@@ -74,7 +74,7 @@ func everything() api.Status {
 		Groups:    []api.PlanGroup{{Passed: api.Point{Time: s.Started}}},
 	}}
 
-	s.Pair = &api.Pair{State: api.PairPaired}
+	s.Pair = &api.Pair{State: api.PairPaired, Members: []api.PairMember{{Space: &api.Space{}}}}
 	s.Alerts = []api.Alert{{Rule: "lag", Subject: "main", Level: "warning"}}
 	return s
 }

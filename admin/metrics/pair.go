@@ -16,8 +16,8 @@ var (
 	pairRoundTripMetric  = gauge("pair_round_trip_seconds", "In a pair: the round-trip time of the latest heartbeat.")
 	pairResyncMetric     = gauge("pair_resync_left_bytes", "In a pair: what the running resync has yet to compare.")
 	pairCopiedMetric     = counter("pair_copied_bytes_total", "In a pair: content that this gateway has copied to its partner in resyncs.")
-	pairDiskSizeMetric   = gauge("pair_disk_size_bytes", "In a pair: size of the file system of each gateway's volumes.", "member", "link")
-	pairDiskFreeMetric   = gauge("pair_disk_free_bytes", "In a pair: free space of the file system of each gateway's volumes.", "member", "link")
+	pairDiskSizeMetric   = gauge("pair_disk_size_bytes", "In a pair: size of the file system of each gateway's volumes.", "link", "member")
+	pairDiskFreeMetric   = gauge("pair_disk_free_bytes", "In a pair: free space of the file system of each gateway's volumes.", "link", "member")
 	pairProblemMetric    = gauge("pair_problem", "In a pair: 1 while the condition of an alert rule holds. The secondary reports it too, although it sends no alerts.", "rule")
 )
 
@@ -46,8 +46,8 @@ func (s samples) pair(p *api.Pair) {
 
 	for _, m := range p.Members {
 		if m.Space != nil {
-			s.gauge(pairDiskSizeMetric, float64(m.Space.SizeBytes), m.Name, m.Link)
-			s.gauge(pairDiskFreeMetric, float64(m.Space.FreeBytes), m.Name, m.Link)
+			s.gauge(pairDiskSizeMetric, float64(m.Space.SizeBytes), m.Link, m.Name)
+			s.gauge(pairDiskFreeMetric, float64(m.Space.FreeBytes), m.Link, m.Name)
 		}
 	}
 

@@ -22,7 +22,7 @@ func TestPairMetrics(t *testing.T) {
 	text := string(exposed(t, api.Status{Role: api.RoleGateway, Pair: pair}))
 	for _, want := range []string{`state{state="resyncing"} 1`, `state{state="paired"} 0`, "primary 1", "takeover_possible 0", "witness_reachable 1",
 		"generation 7", "resync_left_bytes 30", "copied_bytes_total 5", `problem{rule="not_paired"} 1`, `problem{rule="pair_differs"} 0`,
-		`disk_free_bytes{member="gw2",link="10.0.0.2:8482"} 9`} {
+		`disk_free_bytes{link="10.0.0.2:8482",member="gw2"} 9`} {
 		if !strings.Contains(text, "\nweir_pair_"+want+"\n") {
 			t.Errorf("weir_pair_%s is missing", want)
 		}

@@ -78,15 +78,21 @@ func TestStateSurvivesATornSave(t *testing.T) {
 	}
 }
 
-// testdata/state-1 is a file in the format of release 0.3.0.
+// testdata/state-1 is a file in the format of release 0.3.0, and state-1-yielded has the member
+// that release 0.8.0 has added.
 func TestStateOfVersion1(t *testing.T) {
-	f, err := os.Open("testdata/state-1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if st, _, err := readState(f); err != nil || !reflect.DeepEqual(st, testState(4)) {
-		t.Errorf("%+v, %v", st, err)
+	yielded := testState(4)
+	yielded.YieldedForSpace = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
+
+	for name, want := range map[string]state{"state-1": testState(4), "state-1-yielded": yielded} {
+		f, err := os.Open(filepath.Join("testdata", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st, _, err := readState(f); err != nil || !reflect.DeepEqual(st, want) {
+			t.Errorf("%s: %+v, %v", name, st, err)
+		}
+		f.Close()
 	}
 }
 

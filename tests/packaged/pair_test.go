@@ -28,7 +28,6 @@ func connectToSwitch(hosts []*host, addresses ...string) {
 // gets the primary's settings, files, hooks and sandbox, and serves the volume after a switch.
 //
 //weir:heavy
-//weir:full-only
 func TestPairFromThePackage(t *testing.T) {
 	l := newLab(t)
 	standby, first, second := l.startHost("p1"), l.startHost("gw1"), l.startHost("gw2")

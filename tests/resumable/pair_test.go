@@ -32,7 +32,7 @@ func TestEveryOperationWithAFullMemberOfAPair(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		hubtest.Rerun(t, context.Background(), binary)
+		hubtest.Rerun(t, context.Background(), binary, "idle") // without a machine, the hub has no carrier
 		return
 	}
 
@@ -58,6 +58,7 @@ func fillMember(t *testing.T, op operation, role string) {
 	}
 
 	s.addPartner()
+	testenv.Progress(t, "the pair is in sync")
 	if role == api.PairSecondary {
 		s.fill(partner)
 	} else {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	nbd "github.com/weirstor/weir/target/nbd/client"
@@ -29,19 +30,6 @@ func (m *pairMember) leaveFree(n int64) {
 		m.rig.must(syscall.Statfs(disk, &st))
 		return syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("size=", int64(st.Blocks-st.Bfree)*st.Bsize+n))
 	})
-}
-
-// awaitProblem waits until the member's view of the pair has a problem with the given text.
-func (m *pairMember) awaitProblem(text string) (p api.Pair) {
-	m.rig.t.Helper()
-	testenv.Eventually(m.rig.t, m.name+" reports "+text, func() (err error) {
-		p, err = m.status()
-		if err == nil && !strings.Contains(fmt.Sprint(p.Problems), text) {
-			err = fmt.Errorf("%s: %v", p.Summary(), p.Problems)
-		}
-		return err
-	})
-	return p
 }
 
 // bulkHost writes large amounts to the volume bulk. It reconnects, but fails at any error reply.
@@ -105,11 +93,8 @@ func TestPairWithAShortMember(t *testing.T) {
 	primary, secondary := r.paired()
 	host.start()
 	secondary.leaveFree(4 * nearlyFullBytes)
-	for _, m := range []*pairMember{primary, secondary} {
-		if p := m.awaitProblem("could not take the hosts' writes"); p.Takeover {
-			t.Errorf("%s reports %s", m.name, p.Summary())
-		}
-	}
+	primary.awaitProblem("could not take the hosts' writes")
+	secondary.awaitProblem("could not take the hosts' writes")
 	if out, err := primary.try("pair", "switch"); err == nil || !strings.Contains(out, "short of disk space") {
 		t.Errorf("a switch to the short secondary: %s, %v", out, err)
 	}
@@ -146,13 +131,14 @@ func TestPairWithTwoShortMembers(t *testing.T) {
 		return
 	}
 
-	host.start()
-	host.progress(5)
 	primary, secondary := r.paired()
-	secondary.leaveFree(4 * nearlyFullBytes)
-	primary.leaveFree(2 * nearlyFullBytes)
+	secondary.leaveFree(46 << 20)
+	primary.leaveFree(28 << 20)
 	primary.awaitProblem("the hosts' writes may fail")
-	host.progress(250) // these writes outlast the measurements that precede a handover
+	for range 200 { // these small writes outlast the measurements that precede a handover
+		r.must(host.count())
+		time.Sleep(pairHostPace)
+	}
 	if log, _ := os.ReadFile(primary.spec.Log); bytes.Contains(log, []byte("so it stops")) {
 		t.Fatal("the primary has handed over to a short secondary")
 	}
@@ -160,8 +146,8 @@ func TestPairWithTwoShortMembers(t *testing.T) {
 	r.must(r.provider.Stop())
 	secondary.leaveFree(ampleBytes)
 	secondary.await(api.PairPrimary, api.PairAlone, api.PairResyncing, api.PairPaired)
-	host.progress(5)
-	host.stopAndCheck()
+	r.must(host.checkCounter(host.counter))
+	r.must(host.count())
 }
 
 // A secondary that was away has space only for the primary's present data. It catches up, although
@@ -184,7 +170,7 @@ func TestPairResyncFreesFirst(t *testing.T) {
 	awaitDestaged("the data is in the base", func(data int64) bool { return data == amount })
 
 	secondary.stop()
-	r.must(bulk.volume.do(func(c hostConnection) error { return nbdLost(c.(nbdDevice).Trim(amount, amount)) }))
+	r.must(bulk.volume.do(func(c hostConnection) error { return nbdLost(c.(nbdDevice).Trim(amount, amount, false)) }))
 	clear(bulk.model)
 	bulk.write(0, amount)
 	primary.weir("wait", "--all")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
@@ -38,7 +39,9 @@ func TestUpgradePair(t *testing.T) {
 			run(t, r.ctx, "cp", "-a", filepath.Join(r.dir, "certs", "gw"), filepath.Join(r.a.spec.Data, "certs"))
 			r.a.start()
 			r.a.await(api.PairPrimary, api.PairSingle)
-			run(t, r.ctx, r.net.On("b", old, "pair", "join", r.initPair(), "--data", r.b.spec.Data)...)
+			token := r.initPair()
+			r.checkSettingsRequest(token, release.Version)
+			run(t, r.ctx, r.net.On("b", old, "pair", "join", token, "--data", r.b.spec.Data)...)
 			r.b.start()
 			r.writeBlock(0)
 			r.onPrimary("wait", "--all")
@@ -92,6 +95,16 @@ func TestReleasedPair(t *testing.T) {
 			r.onPrimary("pair", "switch")
 			r.checkBlocks(3)
 		})
+	}
+}
+
+// checkSettingsRequest checks that a set-up can tell a primary that sends no settings from one that
+// refuses the token.
+func (r *pairRig) checkSettingsRequest(token, version string) {
+	parsed, err := link.ParseToken(token)
+	r.must(err)
+	if _, err := link.FetchSettings(r.ctx, link.NewKey(), parsed); err != nil && !errors.Is(err, link.ErrNoSettings) {
+		r.t.Errorf("the settings of release %s: %v", version, err)
 	}
 }
 

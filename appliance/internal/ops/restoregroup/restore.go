@@ -425,15 +425,7 @@ func spaceCheck(home *group.Home) func(n int64) error {
 	return func(n int64) error { return freeSpace(home).Check("the restore", n) }
 }
 
-func freeSpace(home *group.Home) reserve.Space {
-	space := reserve.Measure(home.RestoringDir())
-
-	// In a pair, the fuller disk counts.
-	if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok {
-		space.Free = min(space.Free, free)
-	}
-	return space
-}
+func freeSpace(home *group.Home) reserve.Space { return reserve.Measure(home.RestoringDir()) }
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by
 // hash, so only the checkpoint, which makes the directory a group, is removed. A restore that
