@@ -108,6 +108,10 @@ func (s *site) addPartner() {
 
 // followTakeover waits until the partner serves the hosts, and makes it the home gateway.
 func (s *site) followTakeover() {
-	s.shows(partner, "events", "the gateway is ready")
+	testenv.Eventually(s.T, "the partner has taken over", func() error {
+		st, err := s.daemons[partner].Client.Status(s.Context())
+		started := len(st.Groups) > 0 && st.Health.State != api.HealthStarting
+		return expect(err, "the start of the partner", started, true)
+	})
 	s.daemons[home] = s.daemons[partner]
 }
