@@ -39,6 +39,10 @@ func JoinPair(ctx context.Context, data, token, linkAddress string) (PairJoined,
 	return pair.Join(ctx, pairing.Options(config.Config{Data: data}, Version(), nil, nil), parsed, linkAddress)
 }
 
+// PairDir returns the directory in which the gateway in the directory data keeps its own state in a
+// pair.
+func PairDir(data string) string { return pairing.Dir(data) }
+
 // InPair reports whether the gateway in the directory data belongs to a pair.
 func InPair(data string) bool { return pair.IsMember(pairing.Dir(data)) }
 

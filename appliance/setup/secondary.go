@@ -16,7 +16,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/appliance/setup/service"
@@ -27,7 +26,7 @@ import (
 func IsPairToken(token string) bool { return link.IsToken(token) }
 
 // pairDir returns the directory of the gateway's own state in a pair.
-func (s *settings) pairDir() string { return pairing.Dir(s.role.Data()) }
+func (p *planner) pairDir() string { return p.PairDir(p.gateway.role.Data()) }
 
 // joinPair plans the steps that make the gateway the secondary of a pair, with the primary's
 // settings and hooks. It keeps those that this computer has.
@@ -38,8 +37,8 @@ func (p *planner) joinPair(ctx context.Context, text string) error {
 	}
 
 	g := p.gateway
-	joined := pair.HasJoined(g.pairDir(), token)
-	hasData := g.identity != nil || pair.HasState(g.pairDir())
+	joined := pair.HasJoined(p.pairDir(), token)
+	hasData := g.identity != nil || pair.HasState(p.pairDir())
 	switch {
 	case p.ReplaceStandby:
 		return api.Advise(fmt.Errorf("%w: --replace-standby needs the token of the new standby host", api.ErrInvalid), "%s", tokenAdvice)
@@ -48,7 +47,7 @@ func (p *planner) joinPair(ctx context.Context, text string) error {
 	}
 
 	// The token ends when the gateways first connect, which they do only after a complete set-up.
-	shared, err := pair.FetchSettings(ctx, g.pairDir(), token)
+	shared, err := pair.FetchSettings(ctx, p.pairDir(), token)
 	olderPrimary := errors.Is(err, link.ErrNoSettings)
 	switch {
 	case err != nil && joined && g.exists:

@@ -58,6 +58,9 @@ type Options struct {
 	// JoinPair makes the directory data that of a secondary, as the owner of its nearest existing
 	// parent.
 	JoinPair func(ctx context.Context, data, token, link string) (warning string, err error)
+	// PairDir returns the directory in which the gateway of a data directory keeps its state in a
+	// pair.
+	PairDir func(data string) string
 	// Warn shows a problem that does not stop the set-up.
 	Warn func(text string)
 }
@@ -113,7 +116,7 @@ func (p *planner) joinCluster(ctx context.Context, token string, via []string) e
 		return fmt.Errorf("%w: --link needs a token from weir pair init", api.ErrInvalid)
 	}
 
-	newSecondary := g.identity == nil && pair.IsMember(g.pairDir())
+	newSecondary := g.identity == nil && pair.IsMember(p.pairDir())
 	if newSecondary && token == "" {
 		return nil
 	}

@@ -25,7 +25,13 @@ type options struct {
 
 // Command returns weir setup.
 func Command() *cobra.Command {
-	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join, JoinPair: joinPair, ActAsOwner: cli.ActAsOwner}}
+	o := &options{Options: setup.Options{
+		InitCluster: initCluster,
+		Join:        join,
+		JoinPair:    joinPair,
+		PairDir:     appliance.PairDir,
+		ActAsOwner:  cli.ActAsOwner,
+	}}
 	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
 		"own settings, and can be repeated at any time. A host can have both roles, so that two sites protect each other.\n" +
 		"Only VMs need libvirt. If you install it later, repeat the command."
