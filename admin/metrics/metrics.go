@@ -101,6 +101,7 @@ var allMetrics = []*metric{
 	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric, spaceSizeMetric, spaceFreeMetric, spaceGrowthMetric,
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
+	journalOldestMetric, journalBytesMetric, journalShortenedMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,
@@ -230,6 +231,7 @@ func (s samples) group(g api.Glance) {
 	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
 	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
 	s.quota(g.Name, g.Quota)
+	s.journal(g.Name, g.Kept)
 }
 
 // replication adds the metrics of a group that only its gateway has.

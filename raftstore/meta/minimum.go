@@ -104,6 +104,25 @@ func (ps *Points) WithinMinimum(number uint64) bool {
 	return ps.lock.minimum > 0 && len(ps.lock.points) > 0 && number >= ps.lock.points[0].number
 }
 
+// OlderThanMinimum returns a number up to which all points are known to be older than the minimum
+// retention, or 0. Unlike WithinMinimum, it also protects the time before a group's first lock. It
+// is as exact as the locks are frequent, that is to an hour, or to a day for a long period.
+func (ps *Points) OlderThanMinimum() (number uint64) {
+	interval := uint64(lockHour)
+	if ps.lock.minimum > minimumHourlyDays {
+		interval = lockDay
+	}
+
+	period := uint64(ps.lock.minimum) * lockDay
+	for _, p := range ps.lock.points {
+		if p.since+period <= ps.lock.clock+interval {
+			number = p.number
+		}
+	}
+
+	return number
+}
+
 // MinimumOnly reports whether the minimum retention is the group's only lock.
 func (ps *Points) MinimumOnly() bool { return ps.lock.minimum > 0 && ps.lock.days == 0 }
 

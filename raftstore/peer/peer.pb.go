@@ -257,19 +257,20 @@ func (x *HasReply) GetFreed() uint64 {
 
 // GatewayCall is the latest call from a gateway that a node knows of; see package contact.
 type GatewayCall struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	Stamp         int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	AgeMs         int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	Group         []byte                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // this and the following fields are as in GatewayReport; empty: the gateway sent no report
-	LagMs         int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
-	Moved         bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
-	Leaving       bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
-	More          []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
-	Complete      bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
-	Policies      []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Gateway           string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Stamp             int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	AgeMs             int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Group             []byte                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // this and the following fields are as in GatewayReport; empty: the gateway sent no report
+	LagMs             int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Moved             bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
+	Leaving           bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	More              []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
+	Complete          bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
+	ClockAheadSeconds int64                  `protobuf:"zigzag64,10,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"`
+	Policies          []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GatewayCall) Reset() {
@@ -363,6 +364,13 @@ func (x *GatewayCall) GetComplete() bool {
 		return x.Complete
 	}
 	return false
+}
+
+func (x *GatewayCall) GetClockAheadSeconds() int64 {
+	if x != nil {
+		return x.ClockAheadSeconds
+	}
+	return 0
 }
 
 func (x *GatewayCall) GetPolicies() []*CallPolicy {
@@ -750,15 +758,16 @@ type GroupReport struct {
 	Pinned        []uint64               `protobuf:"varint,3,rep,packed,name=pinned,proto3" json:"pinned,omitempty"` // numbers of the points that the node's standby disks hold, or that the node needs to catch up
 	Held          uint64                 `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`            // bytes of store packs that the group's points occupy on the node; 0: not known yet
 	Gaps          []*Gap                 `protobuf:"bytes,5,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`                                  // retained points that wait to be ingested while the node copies from other replicas or keeps failing
-	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`                                     // why ingestion keeps failing
-	Stuck         []byte                 `protobuf:"bytes,8,opt,name=stuck,proto3" json:"stuck,omitempty"`                                     // an encoded Stuck that describes this node alone; empty: it is not stuck
-	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`           // how long the next point has waited to be ingested
-	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                                // points in which the last scrub could not repair a range, as ranges of point ends, not point numbers
-	Lost          [][]byte               `protobuf:"bytes,11,rep,name=lost,proto3" json:"lost,omitempty"`                                      // the first lost ranges of the newest verified point, each an encoded LostRange
-	Stalled       []byte                 `protobuf:"bytes,12,opt,name=stalled,proto3" json:"stalled,omitempty"`                                // like stuck, if ingestion keeps failing for another reason than damage
-	JournalSince  int64                  `protobuf:"varint,13,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"` // time of the oldest point in the node's journal, Unix nanoseconds; 0: there is none
-	JournalBytes  uint64                 `protobuf:"varint,14,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"`
+	Behind        uint64                 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`                                    // retained points that wait to be ingested while the node copies from other replicas or keeps failing
+	Error         string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`                                       // why ingestion keeps failing
+	Stuck         []byte                 `protobuf:"bytes,8,opt,name=stuck,proto3" json:"stuck,omitempty"`                                       // an encoded Stuck that describes this node alone; empty: it is not stuck
+	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"`             // how long the next point has waited to be ingested
+	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                                  // points in which the last scrub could not repair a range, as ranges of point ends, not point numbers
+	Lost          [][]byte               `protobuf:"bytes,11,rep,name=lost,proto3" json:"lost,omitempty"`                                        // the first lost ranges of the newest verified point, each an encoded LostRange
+	Stalled       []byte                 `protobuf:"bytes,12,opt,name=stalled,proto3" json:"stalled,omitempty"`                                  // like stuck, if ingestion keeps failing for another reason than damage
+	JournalSince  int64                  `protobuf:"varint,13,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"`   // time of the oldest point in the node's journal, Unix nanoseconds; 0: there is none
+	JournalBytes  uint64                 `protobuf:"varint,14,opt,name=journal_bytes,json=journalBytes,proto3" json:"journal_bytes,omitempty"`   // includes the points that only the journal keeps
+	JournalLosses [][]byte               `protobuf:"bytes,20,rep,name=journal_losses,json=journalLosses,proto3" json:"journal_losses,omitempty"` // each is an encoded JournalLoss
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -889,6 +898,13 @@ func (x *GroupReport) GetJournalBytes() uint64 {
 		return x.JournalBytes
 	}
 	return 0
+}
+
+func (x *GroupReport) GetJournalLosses() [][]byte {
+	if x != nil {
+		return x.JournalLosses
+	}
+	return nil
 }
 
 // Gap is a range of point numbers, from first to last inclusive. The node lacks the retained points in it, but has a later point.
@@ -1326,7 +1342,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xa6\x02\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xd6\x02\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1336,7 +1352,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\a \x01(\bR\aleaving\x12&\n" +
 	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\t \x01(\bR\bcomplete\x12/\n" +
+	"\bcomplete\x18\t \x01(\bR\bcomplete\x12.\n" +
+	"\x13clock_ahead_seconds\x18\n" +
+	" \x01(\x12R\x11clockAheadSeconds\x12/\n" +
 	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpolicies\"\xae\x01\n" +
 	"\n" +
 	"CallPolicy\x12\x14\n" +
@@ -1378,7 +1396,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04full\x18( \x01(\bR\x04full\x12!\n" +
 	"\fbucket_error\x18) \x01(\tR\vbucketError\x12#\n" +
 	"\rbucket_advice\x18* \x01(\tR\fbucketAdviceB\x0e\n" +
-	"\f_listened_ms\"\x90\x03\n" +
+	"\f_listened_ms\"\xb7\x03\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\x04R\bverified\x12\x16\n" +
@@ -1395,7 +1413,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x04lost\x18\v \x03(\fR\x04lost\x12\x18\n" +
 	"\astalled\x18\f \x01(\fR\astalled\x12#\n" +
 	"\rjournal_since\x18\r \x01(\x03R\fjournalSince\x12#\n" +
-	"\rjournal_bytes\x18\x0e \x01(\x04R\fjournalBytes\"/\n" +
+	"\rjournal_bytes\x18\x0e \x01(\x04R\fjournalBytes\x12%\n" +
+	"\x0ejournal_losses\x18\x14 \x03(\fR\rjournalLosses\"/\n" +
 	"\x03Gap\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\"a\n" +

@@ -15,6 +15,8 @@ type (
 	JournalPolicy    = journal.Policy
 	JournalQuery     = journal.Query
 	JournalUsage     = journal.Usage
+	JournalTrim      = journal.Trim
+	JournalPart      = journal.Part
 	JournalStep      = journal.Step
 	Assembled        = ingest.Assembled
 	AssemblyProgress = ingest.Progress
@@ -26,7 +28,7 @@ var (
 	ErrJournalDamaged = journal.ErrDamaged
 )
 
-// The speed of an assembly on one core, for estimates. docs/benchmarks.md has the measurement.
+// The speed of an assembly on one core, for estimates.
 const (
 	assemblyBytesPerSecond = 100 << 20
 	assemblyPerCommit      = time.Millisecond
@@ -37,6 +39,7 @@ type JournalPoint struct {
 	journal.Point
 	Estimate   time.Duration // of the assembly
 	Assembling bool
+	Sequel     journal.Sequel // of the point, or else of the point JournalQuery.Above
 }
 
 // FindInJournal returns the newest point of a group's journal that matches q. Its Number is 0 if
@@ -44,6 +47,10 @@ type JournalPoint struct {
 func (s *Set) FindInJournal(id ident.GroupID, q JournalQuery) (p JournalPoint, deleted []uint64, err error) {
 	err = s.store.WhileOpen(func() (err error) {
 		p.Point, deleted, err = s.journal.Find(id, q)
+		if err != nil {
+			return err
+		}
+		p.Sequel, err = s.journal.Sequel(id, max(p.Number, q.Above), q.Time)
 		return err
 	})
 	p.Estimate = time.Duration(p.Commits)*assemblyPerCommit + time.Duration(float64(p.Bytes)/assemblyBytesPerSecond*float64(time.Second))
@@ -69,6 +76,15 @@ func (s *Set) JournalActivity(id ident.GroupID, from int64, step time.Duration, 
 
 // JournalUsage returns the reach and the size of a group's journal. It does not read the disk.
 func (s *Set) JournalUsage(id ident.GroupID) JournalUsage { return s.journal.Usage(id) }
+
+// TrimJournal removes the parts of a group's journal that t selects, and describes them.
+func (s *Set) TrimJournal(id ident.GroupID, t JournalTrim) (part JournalPart, err error) {
+	err = s.store.WhileOpen(func() error {
+		part = s.journal.Trim(id, t)
+		return nil
+	})
+	return part, err
+}
 
 // Delete is Forget for points that were deleted by request, and not by retention. They cannot be
 // assembled again.

@@ -38,10 +38,12 @@ func Machine(f Facts) Verdict {
 	}
 
 	j.checkRefusedDeletion()
+	j.checkJournal()
 	j.checkRounds()
 	j.checkFailback()
 	j.checkServed()
 	j.checkSuspect()
+	j.checkClock()
 	j.checkPlan()
 	j.checkEvidence()
 	j.add(finding{effect: effect{recovery: api.RecoveryReady, state: api.MachineProtected}})

@@ -56,18 +56,18 @@ func (a *attachment) saveSecret() string {
 	return "(umask 077; echo SECRET > " + shell.Word(a.user+".secret") + ")"
 }
 
-// secretFromFile returns a shell word that expands to the user's secret.
+// secretFromFile returns a shell word that expands to the user's secret, which is printable ASCII.
+// Like the gateway, it drops what Windows adds to a file: carriage returns, a byte order mark, and
+// the zero bytes of UTF-16.
 func secretFromFile(user string) string {
-	if strings.HasPrefix(user, "-") { // cat would take it for an option
-		user = "./" + user
-	}
-	return `"$(cat ` + shell.Word(user+".secret") + `)"`
+	return `"$(LC_ALL=C tr -cd ' -~' < ` + shell.Word(user+".secret") + `)"`
 }
 
 func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 	name := shell.PowerShell(iqn)
 	sessions := "Get-IscsiSession | Where-Object TargetNodeAddress -eq " + name
 	r := api.AttachRecipe{ID: "windows", On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote()}
+	r.On += "; Windows removes the disk after 60 seconds without the gateway, unless you raise MaxRequestHoldTime"
 
 	// PowerShell cannot add a static target, and QAddTarget takes no port. T keeps the target after
 	// a restart, and * selects a default.
@@ -76,14 +76,24 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		fmt.Sprintf("iscsicli AddTarget %s * %s %s 0 T * * * * * * * * * 0", name, shell.PowerShell(u.Hostname()), u.Port()),
 	}
 
+	// Under the default policy of Windows Server, a shared disk arrives offline and read-only.
+	r.Mount = []string{sessions + " | Get-Disk | Set-Disk -IsOffline $false"}
+	if !a.readOnly {
+		r.Mount = append(r.Mount, sessions+" | Get-Disk | Set-Disk -IsReadOnly $false")
+	}
+
+	// Unregister-IscsiSession would need a session, and there is none if the gateway is lost.
+	logins := `Get-CimInstance -Namespace root\wmi -ClassName MSiSCSIInitiator_PersistentLoginClass` +
+		` | Where-Object TargetName -eq ` + name
 	r.Detach = []string{
 		sessions + " | Get-Disk | Set-Disk -IsOffline $true",
-		sessions + " | Unregister-IscsiSession",
+		logins + " | ForEach-Object { iscsicli RemovePersistentTarget" +
+			" $_.InitiatorInstance $_.TargetName $_.InitiatorPortNumber $_.TargetPortal.Address $_.TargetPortal.Port }",
 		"Disconnect-IscsiTarget -NodeAddress " + name + " -Confirm:$false",
 		"iscsicli RemoveTarget " + name,
 	}
 
-	connect := "Connect-IscsiTarget -NodeAddress " + name + " -IsPersistent $true"
+	connect := "Connect-IscsiTarget -NodeAddress " + name + fmt.Sprintf(" -IsPersistent $%t", !a.isPoint)
 	if a.user != "" {
 		r.On += "; Windows accepts only secrets of 12 to 16 characters"
 		r.SaveSecret = "Set-Content -Value 'SECRET' -LiteralPath " + shell.PowerShell(a.user+".secret")

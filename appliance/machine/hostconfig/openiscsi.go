@@ -8,6 +8,10 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
+// loginNote precedes the login, which takes two minutes to fail if nothing answers.
+const loginNote = "# If the login waits, check the address and the firewall. " +
+	"If it is refused, the gateway's events say why."
+
 func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	node := iscsiNodes(iqn) + " -p " + shell.Word(u.Host)
 	r := api.AttachRecipe{
@@ -32,16 +36,28 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		set("session.auth.password_in", secretFromFile(a.gateway))
 	}
 
-	r.Lines = append(r.Lines, node+" --login")
-	set("startup", "automatic")
-	a.addFileSystem(&r, awaitPath("disk", iqn, u))
+	// A point may be gone at the next boot. Some distributions make every new record automatic.
+	if a.isPoint {
+		set("startup", "manual")
+	}
 
+	r.Lines = append(r.Lines, loginNote, node+" --login")
+	if !a.isPoint {
+		set("startup", "automatic")
+	}
+
+	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-"})
+
+	logout := iscsiNodes(iqn) + " --logout"
+	deleteRecords := iscsiNodes(iqn) + " -o delete"
 	if a.outdated { // the logout fails the requests for which umount would wait
-		r.Detach = []string{iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete", a.otherMountsNote(), a.unmount()}
+		r.Detach = []string{stopLoginUnit(iqn), logout, deleteRecords, a.otherMountsNote(), a.unmount()}
 		return r
 	}
 
-	r.Detach = []string{a.otherMountsNote(), a.unmount() + " && " + iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete"}
+	r.Detach = []string{stopLoginUnit(iqn), a.otherMountsNote(), a.unmount() + " && " + logout, deleteRecords}
+	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
 	return r
 }
 
@@ -59,14 +75,19 @@ func awaitPath(variable, iqn string, u *url.URL) string {
 // the volume.
 func (a *attachment) unmount() string {
 	dir := shell.Word("/mnt/" + a.export)
-	return "{ ! grep -qF " + shell.Word(" /mnt/"+a.export+" ") + " /proc/mounts || umount " + dir + "; }"
+	command := "{ ! grep -qF " + shell.Word(" /mnt/"+a.export+" ") + " /proc/mounts || umount " + dir + "; }"
+	if a.readOnly {
+		command += " && " + a.removeOverlay()
+	}
+	return command
 }
 
 func (a *attachment) otherMountsNote() string {
 	if a.outdated {
 		return "# Requests now fail. Stop the programs that use the disk. If it is mounted elsewhere or has active LVM volumes, release those."
 	}
-	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. Remove it from /etc/fstab."
+	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. " +
+		"Remove your own lines for it from /etc/fstab."
 }
 
 // multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
@@ -93,8 +114,8 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 
 	anyPath := `"$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
-	a.addFileSystem(&r, findMap+"; disk=/dev/mapper/$map")
-	r.Detach = []string{findMap}
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPrefix: "dm-uuid-mpath-"})
+	r.Detach = []string{stopLoginUnit(iqn), findMap}
 
 	if a.outdated {
 		r.Detach = append(r.Detach, `multipathd disablequeueing map "$map"`)
@@ -106,5 +127,6 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 	logout := iscsiNodes(iqn) + " --logout"
 	release := strings.Join([]string{a.unmount(), removeMap, logout}, " && ")
 	r.Detach = append(r.Detach, a.otherMountsNote(), release, iscsiNodes(iqn)+" -o delete")
+	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
 	return r
 }

@@ -2,7 +2,6 @@ package status
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,7 +20,6 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
-	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -40,6 +38,7 @@ type Service struct {
 	reports  *members.Reports
 	copies   Copies
 	contacts *contact.Tracker
+	now      func() time.Time
 
 	editions watch.Versions[describedGroup]
 	recent   watch.Recent[nodeReports]
@@ -52,8 +51,9 @@ type nodeReports struct {
 }
 
 // New returns a new Service.
-func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker) *Service {
-	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts}
+func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker,
+	now func() time.Time) *Service {
+	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts, now: now}
 }
 
 // Status implements rpc.ProviderServer.
@@ -103,6 +103,10 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		MinimumDays:   consensus.View(s.raft, (*meta.State).MinimumDays),
 		Level:         consensus.View(s.raft, (*meta.State).Level),
 		Defaults:      consensus.View(s.raft, defaultsOf),
+	}
+
+	if s.raft.Leading() {
+		r.Clock = s.now().UnixNano()
 	}
 
 	var reports []*peer.ReportReply
@@ -231,8 +235,7 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 				},
 			}
 
-			d.status.Kept.JournalSince = journals[g.ID].Since
-			d.status.Kept.JournalBytes = uint64(journals[g.ID].Bytes)
+			describeJournals(d.status.Kept, journals[g.ID])
 			if !foreign {
 				d.head = head
 			}
@@ -259,6 +262,10 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	m := &rpc.Contact{State: string(c.State)}
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
+	}
+
+	if c.Report != nil {
+		m.ClockAheadSeconds = c.Report.ClockAheadSeconds
 	}
 
 	said, reported := c.Report.Of(g.ID.UUID)
@@ -319,24 +326,6 @@ func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
-}
-
-// journalsIn returns, for each group, the longest reach and the largest size of its journals.
-func journalsIn(reports []*peer.ReportReply) map[ident.GroupID]replica.JournalUsage {
-	journals := map[ident.GroupID]replica.JournalUsage{}
-	for _, r := range reports {
-		for _, g := range r.GetGroups() {
-			id, err := rpc.ToGroup(g.GetGroup())
-			if err != nil || g.GetJournalSince() == 0 {
-				continue
-			}
-			known := journals[id]
-			since := min(cmp.Or(known.Since, g.GetJournalSince()), g.GetJournalSince())
-			journals[id] = replica.JournalUsage{Since: since, Bytes: max(known.Bytes, int64(g.GetJournalBytes()))}
-		}
-	}
-
-	return journals
 }
 
 func defaultsOf(s *meta.State) *rpc.Defaults {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // The fixture is a segment with one point, laid out from docs/formats/journal.md without this
@@ -89,6 +91,45 @@ func FuzzFrames(f *testing.F) {
 			if err != nil {
 				return
 			}
+		}
+	})
+}
+
+// The fixture is a record whose first write came between 2.5 and 0.5 seconds before its point.
+func TestRecordWithAFirstWrite(t *testing.T) {
+	const at = 1799060400e9
+	fixture, err := os.ReadFile("testdata/0.8.0.record")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	want := record{number: 17, time: at, unchangedUntil: leadOf(at-2499.5e6, at), changedBy: leadOf(at-500e6, at)}
+	got := decodeRecord(fixture, 17)
+	if got != want || !bytes.Equal(want.encode(), fixture) {
+		t.Errorf("the record is %+v, want %+v", got, want)
+	}
+	if got.unchangedUntil.before(at) != at-2500e6 || leadOf(0, at) != 0 || leadOf(1, at) != 0 {
+		t.Errorf("nothing changed until %d; a moment that is unknown or too old must stay unknown", got.unchangedUntil.before(at))
+	}
+}
+
+// The fixture has one loss, as release 0.8.0 writes it.
+func FuzzLosses(f *testing.F) {
+	fixture, err := os.ReadFile("testdata/losses-0.8.0")
+	if err != nil {
+		f.Fatal(err)
+	}
+
+	want := storedLoss{ident.UUID{1}, Loss{Cause: CauseSpace, Time: 4, From: 2, Until: 3, Base: 5}}
+	if got, err := decodeLosses(fixture); err != nil || len(got) != 1 || got[0] != want {
+		f.Fatalf("the fixture has %+v: %v", got, err)
+	}
+
+	f.Add(fixture)
+	f.Add(fixture[:20])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if losses, err := decodeLosses(b); err == nil && !bytes.Equal(encodeLosses(losses), b) {
+			t.Errorf("%x is decoded as %+v", b, losses)
 		}
 	})
 }
