@@ -50,7 +50,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 
 	v, trims, err := s.importVolume(ctx, g, spec, in, report)
 	if err != nil {
-		return api.Volume{}, importError(err)
+		return api.Volume{}, s.importError(err)
 	}
 
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has started", name, config.Size(v.Size()), in.Source))
@@ -149,10 +149,14 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, spec interce
 }
 
 // importError converts an importer error to an API error with advice.
-func importError(err error) error {
-	if errors.Is(err, target.ErrNoSpace) && !errors.Is(err, importer.ErrSource) {
-		return api.WithAdvice(fmt.Errorf("%w: %w", api.ErrConflict, err),
-			api.Step("free space on the file system of the data directory, or adopt the image in place", "weir volume create NAME --adopt PATH"))
+func (s *Service) importError(err error) error {
+	if !errors.Is(err, target.ErrNoSpace) || errors.Is(err, importer.ErrSource) {
+		return apierr.FromImport(err)
 	}
-	return apierr.FromImport(err)
+
+	advice := api.Step("free space on the file system of the data directory, or adopt the image in place", "weir volume create NAME --adopt PATH")
+	if s.proc.InPair() { // a pair cannot adopt an image
+		advice = api.Step("free space on the file system of the data directory, or enlarge it, on both gateways; to see their free space", "weir pair status")
+	}
+	return api.WithAdvice(fmt.Errorf("%w: %w", api.ErrConflict, err), advice)
 }

@@ -80,7 +80,7 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	var sectors importer.Sectors
 	if in.Adopt != "" {
 		if sectors, err = importer.SectorsAt(in.Adopt); err != nil {
-			return api.Volume{}, importError(err)
+			return api.Volume{}, s.importError(err)
 		}
 		in.BlockSize = cmp.Or(in.BlockSize, sectors.Size())
 	}
