@@ -60,6 +60,13 @@ type PairMember struct {
 	Space *Space `json:"space,omitempty" doc:"the file system of its volumes; absent if the gateway has not reported it in the last minute"`
 }
 
+// PairShortBytes is the free space below which a gateway may have to refuse writes. Volumes leave
+// 16 MiB free, and the write log grows in steps of up to 32 MiB.
+const PairShortBytes = 48 << 20
+
+// IsShort reports whether the gateway is known to have less than PairShortBytes free.
+func (m PairMember) IsShort() bool { return m.Space != nil && m.Space.FreeBytes < PairShortBytes }
+
 // Summary describes the pair in one line.
 func (p Pair) Summary() string {
 	switch {
@@ -68,11 +75,19 @@ func (p Pair) Summary() string {
 	case p.State == PairSingle:
 		return "single gateway"
 	}
+
 	takeover := "takeover not possible"
 	if p.Takeover {
 		takeover = "takeover possible"
 	}
-	return fmt.Sprintf("%s, generation %d; witness %s; %s", p.State, p.Generation, p.Witness, takeover)
+
+	summary := fmt.Sprintf("%s, generation %d; witness %s; %s", p.State, p.Generation, p.Witness, takeover)
+	for _, m := range p.Members {
+		if m.IsShort() {
+			summary += "; " + m.Name + " is short of disk space"
+		}
+	}
+	return summary
 }
 
 // MemberText describes the state of member i of the pair.

@@ -172,9 +172,6 @@ func (s *Supervisor) serveMirror() {
 	run.done = make(chan struct{})
 	s.tasks.Go(func() {
 		run.err = mirror.Serve(ctx, s.opt.Data, conns, mirror.ServeOptions{Local: s.opt.IsLocal})
-		if vfs.IsNoSpace(run.err) {
-			s.mirrorFull.Store(true)
-		}
 		close(run.done)
 		run.session.post(func() { s.mirrorEnded(run, run.err) })
 	})
@@ -195,8 +192,15 @@ func (s *Supervisor) stopServingMirror() {
 	if !isDiskError(run.err) {
 		return
 	}
-	if now := s.state.Record.State; now == vote.Paired || now == vote.Alone {
-		s.yieldForDisk(run.err)
+
+	mayServe := s.state.Record.State == vote.Paired || s.state.Record.State == vote.Alone
+	s.markStale()
+	if vfs.IsNoSpace(run.err) {
+		s.state.FullAt = time.Now()
+		s.mustSave()
+	}
+	if mayServe {
+		s.exitForDisk(run.err)
 	}
 
 	s.noteFault(run.err)

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// partnerWait is how long a member that cannot open everything waits for its partner before it
-// starts again.
+// partnerWait is how long a member that cannot open everything, or is short of space, waits for its
+// partner before it starts again. It is below the 60 seconds after which Windows removes a disk.
 const partnerWait = 30 * time.Second
 
 // groupsError ends a start in which groups have failed that the partner may be able to serve.
@@ -49,12 +49,16 @@ func (s *Supervisor) StartFailed(t *Turn, cause error, exiting bool) (again bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.opt.Event("error", "pair.start_failed", fmt.Sprintf("this gateway cannot serve its copy, and the copy of %s is unchanged: %v", s.state.Partner.Name, cause))
-	s.failedStarts++
-	s.startError = cause.Error()
 	s.beginTurn(false)
 	waiting := s.turn
-	s.run(s.machine.Failed(defects))
+	if t.awaited != nil {
+		s.decline()
+	} else {
+		s.opt.Event("error", "pair.start_failed", fmt.Sprintf("this gateway cannot serve its copy, and the copy of %s is unchanged: %v", s.state.Partner.Name, cause))
+		s.failedStarts++
+		s.startError = cause.Error()
+		s.run(s.machine.Failed(defects))
+	}
 
 	s.tasks.Go(func() {
 		if backoff.Sleep(s.ctx, partnerWait) == nil && !isClosed(waiting.ended) {

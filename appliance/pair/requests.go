@@ -114,6 +114,7 @@ func (s *Supervisor) Force(by api.AuditEntry) error {
 		s.forcedBy = &by
 	}
 
+	s.lastPrimary = nil // the operator has confirmed that the partner will not return
 	s.opt.Event("warning", "pair.forced", by.Who+" has made this gateway the primary without the witness")
 	s.run(step)
 	return nil

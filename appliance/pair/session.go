@@ -26,6 +26,7 @@ type message struct {
 	Report   *report       `json:"report,omitempty"`
 	Hosts    *hostList     `json:"hosts,omitempty"`    // sent by the primary when the list has changed
 	Handover bool          `json:"handover,omitempty"` // the primary is about to close the data connections, and to yield
+	Resigns  bool          `json:"resigns,omitempty"`  // the primary is about to leave, and does not want the role back
 	Beat     time.Duration `json:"beat,omitempty"`     // the sender's clock, which the receiver sends back as Echo
 	Echo     time.Duration `json:"echo,omitempty"`
 	Read     *readRequest  `json:"read,omitempty"`
@@ -69,6 +70,7 @@ type session struct {
 	report    atomic.Pointer[report]
 	hosts     atomic.Pointer[hostList]
 	handover  atomic.Bool
+	resigned  atomic.Bool  // the partner has sent Resigns
 	echoed    atomic.Int64 // when the latest answered heartbeat was sent, on the clock of sinceBoot
 	roundTrip atomic.Int64
 
@@ -147,6 +149,9 @@ func (c *session) receive(received func(vote.Status)) {
 
 		if m.Handover {
 			c.handover.Store(true)
+		}
+		if m.Resigns {
+			c.resigned.Store(true)
 		}
 
 		if m.Status != nil {
@@ -243,6 +248,7 @@ func (s *Supervisor) linkUp(c *session) (accepted bool) {
 		s.mustSave()
 	}
 
+	s.run(s.machine.StayOut(s.waitsForSpace()))
 	s.session = c
 	s.run(s.machine.LinkUp())
 	return true
@@ -292,7 +298,7 @@ func (s *Supervisor) sendBeats(c *session) {
 				Resync:   s.seen.Load().resyncProgress(),
 				Obstacle: *s.obstacle.Load(),
 				Space:    s.ownSpace.Load(),
-				Full:     s.mirrorFull.Load(),
+				Full:     s.ownDisk().full,
 			},
 		}
 

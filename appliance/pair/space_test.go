@@ -61,3 +61,44 @@ func TestSpaceProblemsNameTheMember(t *testing.T) {
 		}
 	}
 }
+
+func TestShortPrimaryIsAdvisedToSwitch(t *testing.T) {
+	for _, c := range []struct {
+		state     string
+		secondary disk
+		want      bool
+	}{
+		{api.PairPaired, diskWith(500), true},
+		{api.PairPaired, diskWith(20), false},
+		{api.PairPaired, disk{}, false},
+		{api.PairResyncing, diskWith(500), false},
+	} {
+		action := spaceProblems(c.state, namedDisk{diskWith(10), "gw1"}, namedDisk{c.secondary, "gw2"})[0].Action
+		if strings.Contains(action, "weir pair switch") != c.want {
+			t.Errorf("%s with a secondary where %v: %q", c.state, c.secondary, action)
+		}
+	}
+}
+
+func TestWhichPrimaryIsAwaited(t *testing.T) {
+	for _, c := range []struct {
+		own, primary   disk
+		resigned, want bool
+	}{
+		{diskWith(10), diskWith(500), false, true},
+		{diskWith(10), diskWith(500), true, false},
+		{diskWith(10), diskWith(20), false, false},
+		{diskWith(10), disk{}, false, false},
+		{diskWith(500), diskWith(500), false, false},
+	} {
+		s := &Supervisor{lastPrimary: &session{}}
+		s.seen.Store(&snapshot{})
+		s.ownSpace.Store(c.own.space)
+		s.lastPrimary.report.Store(&report{Space: c.primary.space})
+		s.lastPrimary.resigned.Store(c.resigned)
+
+		if got := s.primaryToAwait() != nil; got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

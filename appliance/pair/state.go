@@ -43,8 +43,12 @@ type state struct {
 	Lost []string `json:"lost,omitempty"`
 
 	// YieldedForSpace is when this member last gave up the primary's role for lack of space. It is
-	// zero once the member has space again.
+	// zero once the partner has served, or the member has space again.
 	YieldedForSpace time.Time `json:"yielded_for_space,omitzero"`
+
+	// FullAt is when the mirror last failed on this member for lack of space. It is zero once the
+	// member has caught up.
+	FullAt time.Time `json:"full_at,omitzero"`
 }
 
 // partner is the other member.

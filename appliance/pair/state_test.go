@@ -78,13 +78,15 @@ func TestStateSurvivesATornSave(t *testing.T) {
 	}
 }
 
-// testdata/state-1 is a file in the format of release 0.3.0, and state-1-yielded has the member
+// testdata/state-1 is a file in the format of release 0.3.0, and the other files have the members
 // that release 0.8.0 has added.
 func TestStateOfVersion1(t *testing.T) {
 	yielded := testState(4)
 	yielded.YieldedForSpace = time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
+	full := testState(4)
+	full.FullAt = yielded.YieldedForSpace
 
-	for name, want := range map[string]state{"state-1": testState(4), "state-1-yielded": yielded} {
+	for name, want := range map[string]state{"state-1": testState(4), "state-1-yielded": yielded, "state-1-full": full} {
 		f, err := os.Open(filepath.Join("testdata", name))
 		if err != nil {
 			t.Fatal(err)

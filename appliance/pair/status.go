@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/pair/vote"
 )
 
 // Status describes the pair. It does not block.
@@ -77,6 +78,9 @@ func (s *Supervisor) Status() api.Pair {
 	// a more urgent problem.
 	space := spaceProblems(p.State, primaryDisk, secondaryDisk)
 	sync := s.syncProblems(seen, p, secondary)
+	if seen.isOutForSpace(p.State, secondaryDisk.disk) {
+		sync = slices.DeleteFunc(sync, func(h api.Health) bool { return h.Rule == api.RuleNotPaired })
+	}
 	if p.State == api.PairDisconnected {
 		p.Problems = slices.Concat(sync, space)
 	} else {
@@ -89,6 +93,19 @@ func (s *Supervisor) Status() api.Pair {
 	}
 
 	return p
+}
+
+// isOutForSpace reports whether the secondary's full disk is the only reason why the primary is
+// alone.
+func (seen *snapshot) isOutForSpace(state string, secondary disk) bool {
+	partner := seen.view.Partner
+	switch {
+	case !secondary.full:
+		return false
+	case state == api.PairAlone:
+		return secondary.restarting || partner != nil && partner.State != vote.Diverged
+	}
+	return seen.view.StaysOut && seen.view.State != vote.Diverged && partner != nil && partner.Serving
 }
 
 func roleOf(serving bool) string {

@@ -73,7 +73,6 @@ type Supervisor struct {
 	copiedBytes atomic.Int64 // by resyncs that have ended
 
 	ownSpace        atomic.Pointer[api.Space]
-	mirrorFull      atomic.Bool // see disk.full
 	lastPartnerDisk atomic.Pointer[diskReport]
 
 	requests  sync.Mutex // serializes Init and Remove
@@ -87,6 +86,7 @@ type Supervisor struct {
 	turn          *Turn
 	session       *session
 	mirror        *mirrorRun
+	lastPrimary   *session             // the link on which this member was the secondary in sync; nil once that generation has ended
 	failedResyncs int                  // in a row
 	lastInSync    time.Time            // the latest heartbeat that arrived while in sync, or the start of the process
 	failedStarts  int                  // in a row
@@ -219,6 +219,10 @@ func (s *Supervisor) run(step vote.Step) {
 			s.state.Differ, s.state.Lost = false, nil
 			s.failedStarts, s.startError = 0, ""
 			s.verified.Store(nil)
+			s.state.YieldedForSpace = time.Time{} // the partner serves, so it is able to start
+		}
+		if s.state.Record.State == vote.Paired && before.State != vote.Paired {
+			s.state.FullAt = time.Time{}
 		}
 		s.mustSave()
 	}
@@ -290,6 +294,12 @@ func (s *Supervisor) publish() {
 		next.view, next.ballot = s.machine.View(), s.machine.Held()
 	}
 
+	if next.view.InSync && !next.view.Serving {
+		s.lastPrimary = s.session
+	} else if next.view.State != vote.Paired {
+		s.lastPrimary = nil
+	}
+
 	if !next.view.NeedsLease {
 		s.leased.Store(nil)
 	} else if next.view.InSync {
@@ -354,6 +364,7 @@ func (s *Supervisor) markStale() {
 }
 
 func (s *Supervisor) exitForDisk(err error) {
+	s.announceResignation()
 	s.exit(fmt.Sprintf("The disk of %s has failed or is full, so this gateway stops. If the pair was in sync, the other gateway has every "+
 		"acknowledged write, and serves the hosts. The error was: %v", s.opt.Data, err))
 }

@@ -58,6 +58,7 @@ type Turn struct {
 	ended     chan struct{}
 	end       func()
 	notBefore time.Time // the earliest time for the start
+	awaited   *session  // if not nil, the turn is declined, so that the primary on this link can return
 
 	gateway        Gateway // set before started is closed
 	releaseAddress func()  // guarded by the Supervisor's mutex
@@ -117,6 +118,7 @@ func (s *Supervisor) beginTurn(primary bool) {
 			Repaired:       s.repairReporter(),
 			PostponeLoss:   s.postponeLoss,
 		})
+		t.awaited = s.primaryToAwait()
 		t.notBefore = time.Now().Add(min(time.Duration(max(s.failedStarts-1, 0))*time.Second, partnerWait))
 	}
 
@@ -131,6 +133,13 @@ func (s *Supervisor) Begin(ctx context.Context) (*Turn, error) {
 		return seen.view.State != vote.Alone || seen.view.Serving || seen.view.Resting
 	}).turn
 	_ = backoff.Sleep(ctx, time.Until(t.notBefore)) // the start notices the end of ctx
+	if c := t.awaited; c != nil {
+		// A partner that is still on this link is exiting, and must not be handed the role.
+		c.fail(errShort)
+		<-c.ended
+		return t, errShort
+	}
+
 	if t.Primary && t.InPair {
 		// The rules decide at each resync whether the dirty map describes the partner's copy.
 		if err := t.fs.Enable(true); err != nil {
@@ -180,6 +189,12 @@ func (s *Supervisor) End(t *Turn, clean, exiting bool) {
 	release()
 	if !member || !t.Primary && !exiting {
 		return
+	}
+
+	// This message precedes the yield on the link, so the partner has it when it gets the role.
+	resigns := t.Primary && (!exiting || !clean)
+	if c := s.seen.Load().session; resigns && c != nil {
+		c.send(message{Resigns: true})
 	}
 
 	clean = clean && t.Primary && s.handOver()

@@ -139,7 +139,7 @@ func TestPairWithTwoShortMembers(t *testing.T) {
 		r.must(host.count())
 		time.Sleep(pairHostPace)
 	}
-	if log, _ := os.ReadFile(primary.spec.Log); bytes.Contains(log, []byte("so it stops")) {
+	if primary.logged("so it stops") > 0 {
 		t.Fatal("the primary has handed over to a short secondary")
 	}
 
@@ -148,6 +148,111 @@ func TestPairWithTwoShortMembers(t *testing.T) {
 	secondary.await(api.PairPrimary, api.PairAlone, api.PairResyncing, api.PairPaired)
 	r.must(host.checkCounter(host.counter))
 	r.must(host.count())
+}
+
+// logged counts a text in the member's log.
+func (m *pairMember) logged(text string) int {
+	log, err := os.ReadFile(m.spec.Log)
+	m.rig.must(err)
+	return bytes.Count(log, []byte(text))
+}
+
+// A short secondary leaves the role to a primary that restarts, and takes over from one that stays
+// away. It hands over again, although it has done so a moment ago.
+//
+//weir:extra
+func TestPairRestartsBesideAShortSecondary(t *testing.T) {
+	r, host, _ := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	short, ample := r.paired()
+	awaitRoles := func() {
+		ample.await(api.PairPrimary, api.PairPaired)
+		ample.awaitProblem("could not take the hosts' writes")
+		r.must(host.checkCounter(host.counter))
+		r.must(host.count())
+	}
+	r.must(host.count())
+	short.leaveFree(4 * nearlyFullBytes)
+	awaitRoles()
+	if out, _ := ample.try("status"); !strings.Contains(out, "takeover not possible; ") {
+		t.Errorf("the pair's summary does not name the short member:\n%s", out)
+	}
+
+	for _, end := range []func(){ample.kill, ample.stop} {
+		resyncs := ample.logged("event=pair.resync")
+		end()
+		short.awaitProblem("leaves its partner time to return")
+		ample.start()
+		awaitRoles()
+		if ample.logged("event=pair.resync") != resyncs {
+			t.Fatal("the short secondary has served, although the primary has returned")
+		}
+	}
+
+	testenv.Progress(t, "the primary stays away")
+	ample.stop()
+	short.await(api.PairPrimary, api.PairAlone)
+	r.must(host.checkCounter(host.counter))
+	ample.start()
+	awaitRoles()
+}
+
+// A secondary whose disk is full leaves once, and returns when it has space. Both members name the
+// disk as the only cause.
+//
+//weir:extra
+func TestPairWithAFullSecondary(t *testing.T) {
+	r, host, bulk := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	primary, secondary := r.paired()
+	secondary.leaveFree(0)
+	bulk.write(0, nearlyFullBytes)
+	secondary.awaitProblem("cannot catch up")
+	primary.awaitProblem("cannot catch up")
+
+	for range 200 { // these small writes outlast several attempts to catch up
+		r.must(host.count())
+		time.Sleep(pairHostPace)
+	}
+	for m, state := range map[*pairMember]string{primary: api.PairAlone, secondary: api.PairDisconnected} {
+		p, err := m.status()
+		r.must(err)
+		if p.State != state || len(p.Problems) != 1 || !strings.Contains(p.Problems[0].Reason, "short of disk space") {
+			t.Errorf("%s is %s: %v", m.name, p.Summary(), p.Problems)
+		}
+	}
+
+	secondary.leaveFree(ampleBytes)
+	r.checkEqual()
+	bulk.check()
+}
+
+// An import that does not fit gets no advice to adopt the image, which a pair would refuse.
+//
+//weir:extra
+func TestPairImportWithoutSpace(t *testing.T) {
+	r, _, _ := newBulkRig(t)
+	if r == nil {
+		return
+	}
+
+	image := filepath.Join(r.dir, "image.raw")
+	r.must(os.WriteFile(image, pattern(1, bulkVolumeBytes), 0o644))
+	primary, secondary := r.paired()
+	secondary.stop() // otherwise the primary would hand over
+	primary.await(api.PairPrimary, api.PairAlone)
+	primary.leaveFree(bulkVolumeBytes / 2)
+
+	out, err := primary.try("volume", "import", "big", image)
+	if said := fmt.Sprint(out, err); strings.Contains(said, "--adopt") || !strings.Contains(said, "on both gateways") {
+		t.Errorf("the import: %s", said)
+	}
 }
 
 // A secondary that was away has space only for the primary's present data. It catches up, although

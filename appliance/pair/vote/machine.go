@@ -29,6 +29,7 @@ type Machine struct {
 	opening  bool // the gateway is starting, so the partner must keep its copy
 	resting  bool // a start has failed, and the next one waits for Retry
 	tolerant bool // groups that do not open no longer fail a start
+	staysOut bool // no resync may begin on this copy
 
 	delay   time.Duration // Step.AskAfter for a machine that asks for the next generation
 	resync  uint64        // ID of the running resync; 0: none
@@ -106,6 +107,7 @@ func (m *Machine) handle(event func(*Step)) (s Step) {
 func (m *Machine) status() Status {
 	own := m.own
 	own.Serving, own.TakesBack = own.Serving && !m.opening, true
+	own.Declined = own.Declined && own.Defects > 0
 	return own
 }
 
@@ -223,6 +225,11 @@ func (m *Machine) Resynced(id uint64) Step {
 		m.own.State, m.own.Partner = Paired, m.partner.Copy
 		m.own.Generation, m.own.Count = m.own.Generation+1, max(m.own.Count, m.partner.Count)+1
 	})
+}
+
+// StayOut sets whether this machine postpones its next resync. It changes no other rule.
+func (m *Machine) StayOut(out bool) Step {
+	return m.handle(func(*Step) { m.staysOut = out })
 }
 
 // Tick reports that TickInterval has passed. The primary repeats its vote, so that it learns if it

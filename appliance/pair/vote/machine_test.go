@@ -169,3 +169,24 @@ func TestStoredRecord(t *testing.T) {
 		}
 	}
 }
+
+// A machine that has declined gives the role to its partner, and gets it back if the partner's copy
+// has a defect.
+func TestDeclinedRoleReturnsFromADefectivePartner(t *testing.T) {
+	w := pairedWorld(noFlaw)
+	a, b := &w.members[0].m, &w.members[1].m
+	b.Receive(*a.Yield(true).Send)
+
+	back := a.Receive(*b.Decline().Send)
+	if !slices.Contains(back.Actions, StartGateway) || b.View().Serving {
+		t.Fatalf("the partner does %q, and the machine that has declined is %+v", back.Actions, b.View())
+	}
+	if a.Accepts(1) {
+		t.Fatal("a copy with a defect is served, although the other one has none")
+	}
+
+	b.Receive(*back.Send)
+	if again := b.Receive(*a.Failed(1).Send); !slices.Contains(again.Actions, StartGateway) {
+		t.Errorf("the machine that has declined does %q", again.Actions)
+	}
+}

@@ -31,7 +31,9 @@ func (m *Machine) Accepts(defects int) bool {
 	case defects == 0, m.own.Basis == 0, m.tolerant:
 		return true
 	}
-	return p != Status{} && (!p.canReplace(m.own.Record) || p.Defects >= defects)
+
+	partnerIsNoBetter := p.Defects >= defects && !p.Declined
+	return p != Status{} && (!p.canReplace(m.own.Record) || partnerIsNoBetter)
 }
 
 // Commit ends the probation. Its Step must be done before the gateway answers a host or opens a
@@ -55,8 +57,20 @@ func (m *Machine) Opened() Step {
 
 // Failed reports that a gateway on probation has not started, and is closed again. defects must be
 // positive.
-func (m *Machine) Failed(defects int) Step {
-	return m.handle(func(*Step) { m.own.Serving, m.own.Defects, m.opening, m.resting = false, defects, false, true })
+func (m *Machine) Failed(defects int) Step { return m.rest(defects, false) }
+
+// Decline is Failed for a machine that has not tried to start, because its partner would serve the
+// hosts better. A partner whose own start fails hands the role back.
+func (m *Machine) Decline() Step { return m.rest(1, true) }
+
+func (m *Machine) rest(defects int, declined bool) Step {
+	return m.handle(func(*Step) {
+		m.own.Serving = false
+		m.own.Defects = defects
+		m.own.Declined = declined
+		m.opening = false
+		m.resting = true
+	})
 }
 
 // Retry starts the gateway again after Failed, unless the role was handed back. If tolerant is

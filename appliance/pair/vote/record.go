@@ -58,6 +58,7 @@ type Status struct {
 	InSync    bool `json:"in_sync,omitzero"`    // became Paired on this link
 	Removing  bool `json:"removing,omitzero"`   // asks the secondary to yield, so that the pair can be removed
 	TakesBack bool `json:"takes_back,omitzero"` // knows the rules for handing the role back, which release 0.3.0 does not
+	Declined  bool `json:"declined,omitzero"`   // Defects comes from Decline, and not from a failed start
 }
 
 // Ballot is a copy's claim to a generation. The witness grants each generation to one copy, and

@@ -91,6 +91,10 @@ func (m *Machine) whileBehind(s *Step, p Status) {
 		m.own.State, m.own.Generation = Retired, p.Generation
 		s.Actions = append(s.Actions, Dissolve)
 	case p.State == Alone && p.Serving && p.Generation >= own.Generation && !own.Mirroring:
+		if m.staysOut {
+			return
+		}
+
 		m.own.State, m.own.Partner, m.own.Generation = Resyncing, p.Copy, p.Generation
 		m.own.Basis, m.own.Defects = 0, 0
 		m.own.Count++

@@ -8,6 +8,7 @@ type View struct {
 	InSync     bool    // the pair has been Paired without interruption on the current link
 	NeedsLease bool    // reads and the service address depend on the Lease
 	Resting    bool    // the gateway has failed to start, and waits for the partner or for Retry
+	StaysOut   bool    // see Machine.StayOut
 	Linked     bool    // there is a control connection
 	Partner    *Status // the latest message on the current link; nil: none
 	Reason     string  // why no writes are acknowledged here; empty for a working primary or secondary
@@ -24,6 +25,7 @@ func (m *Machine) View() View {
 		InSync:    own.InSync,
 		Linked:    m.linked,
 		Resting:   m.resting,
+		StaysOut:  m.staysOut,
 	}
 
 	v.Reason, v.Advice = m.reason()
@@ -50,6 +52,11 @@ func (m *Machine) reason() (cause, advice string) {
 			"If neither can return and the partner is switched off, run:" + force
 	case own.Serving || own.Mirroring:
 		return "", ""
+	case m.resting && own.Declined:
+		return "This gateway leaves its partner time to return before it takes over", "To take over at once, run:" + force
+	case own.handedBack() && own.Declined:
+		return "This gateway has handed the hosts back to its partner",
+			"If the partner is lost for good and you accept the loss of its later writes, run:" + force
 	case m.resting:
 		return "This gateway cannot serve its copy, so it waits for its partner, whose copy is unchanged",
 			"Start the partner, or remove the cause here. If the partner runs release 0.3.0, update it. " +
