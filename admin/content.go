@@ -85,6 +85,10 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
+
 			c, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
@@ -92,6 +96,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
 			return sendArchive(ctx, w, b.PointFiles, in, log)
 		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {

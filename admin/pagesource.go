@@ -123,6 +123,10 @@ func (p pageSource) SnapshotAt(ctx context.Context, group string, t time.Time) (
 	return p.backend.Snapshots.SnapshotAt(ctx, group, t, true)
 }
 
+func (p pageSource) AssembleSnapshot(ctx context.Context, group string, t time.Time, report func(api.Progress)) (api.Snapshot, error) {
+	return p.backend.Snapshots.AssembleSnapshot(ctx, group, t, report)
+}
+
 func (p pageSource) JournalActivity(ctx context.Context, group string, from time.Time, step time.Duration, steps int) ([]api.JournalStep, error) {
 	return p.backend.Snapshots.JournalActivity(ctx, group, from, step, steps)
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -81,6 +82,22 @@ func fullPage(ctx context.Context, b Snapshots, group string, before uint64, lim
 	}
 
 	return page, more, nil
+}
+
+// storeAgain has the point of a time assembled, unless the time is zero or a stored point has the
+// label. The caller then reads by the label, so it never gets the data of another point.
+func storeAgain(ctx context.Context, b Snapshots, group, label string, at time.Time) error {
+	if at.IsZero() {
+		return nil
+	}
+
+	_, err := b.Snapshot(ctx, group, label)
+	if !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+
+	_, err = b.AssembleSnapshot(ctx, group, at, func(api.Progress) {})
+	return err
 }
 
 func pointRoutes(b Backend) []*route {

@@ -1,6 +1,8 @@
 package calls
 
 import (
+	"time"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -75,6 +77,8 @@ type ReadPointFileIn struct {
 	Path   string `query:"path" doc:"from the root of its file system; the root when absent"`
 	Part
 	IgnoreJournal bool `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+
+	Time time.Time `query:"time" doc:"RFC 3339, the time of the point; if the point with this exact label is no longer stored, a node assembles it from the journal"`
 }
 
 // ReadPointArchiveIn is the input of ReadPointArchive.
@@ -84,6 +88,8 @@ type ReadPointArchiveIn struct {
 	Volume        string `query:"volume" doc:"volume of the group; may be left out when there is one"`
 	Path          string `query:"path" doc:"from the root of its file system; the root when absent"`
 	IgnoreJournal bool   `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+
+	Time time.Time `query:"time" doc:"RFC 3339, the time of the point; if the point with this exact label is no longer stored, a node assembles it from the journal"`
 }
 
 // PlaceFileIn is the input of PlaceFile.

@@ -39,7 +39,7 @@ var (
 	})
 
 	GetAttachSteps = declare[api.AttachRequest, api.AttachSteps]("getAttachSteps", "GET /volumes/{volume}/attach", Spec{
-		Summary: "How each kind of host attaches a volume",
+		Summary: "How each kind of host attaches a volume, or VOLUME@CLONE",
 	})
 
 	GetVolumeTraffic = declare[OfVolume, api.VolumeTraffic]("getVolumeTraffic", "GET /volumes/{volume}/traffic", Spec{

@@ -20,6 +20,7 @@ var hostKinds = []struct{ id, title string }{
 // attachView has the instructions for attaching a volume.
 type attachView struct {
 	Recipes  []titledRecipe
+	Volume   string // of a clone that has several
 	Address  string // as the user has entered it
 	Host     string // in the instructions
 	Loopback bool   // other computers cannot reach that address
@@ -32,7 +33,7 @@ type titledRecipe struct {
 }
 
 func attachViewOf(ctx context.Context, v *visit, volume string) attachView {
-	out := attachView{Address: v.query("address")}
+	out := attachView{Volume: v.query("volume"), Address: v.query("address")}
 	var reachedAt string
 	if v.http.Header.Get("X-Forwarded-For") == "" { // a reverse proxy does not forward iSCSI or NBD
 		reachedAt = (&url.URL{Host: v.http.Host}).Hostname()

@@ -10,12 +10,13 @@
 // templates (live.go, assets/live.js). Input fields are always in the frame, never in a part. As a
 // result, no page needs a reload to be current, and each page is rendered in only one way.
 //
-// The package reads through Source, which admin implements with its Backend, and changes nothing
-// itself. A form names a REST call in data-call, and assets/forms.js makes that call with the CSRF
-// token from <meta name="csrf">. Roles, auditing and validation are therefore implemented only in
-// the API. A page uses its Viewer only to hide actions that the user may not take, and to refuse
-// content to users who may not read it. A form for a long call has data-job, so that the call does
-// not depend on the page.
+// The package reads through Source, which admin implements with its Backend. It changes nothing
+// itself, except that a comparison or a search has the points assembled that it reads. A form names
+// a REST call in data-call, and assets/forms.js makes that call with the CSRF token from <meta
+// name="csrf">. Roles, auditing and validation are therefore implemented only in the API. A page
+// uses its Viewer only to hide actions that the user may not take, and to refuse content to users
+// who may not read it. A form for a long call has data-job, so that the call does not depend on the
+// page.
 //
 // Nothing is inline, because the content security policy of admin allows only scripts and styles
 // from the server itself.

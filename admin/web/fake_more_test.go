@@ -85,7 +85,7 @@ func (f *fake) Clones(ctx context.Context) ([]api.Clone, error) {
 		Name:    "look",
 		Group:   "gateway-1/main",
 		Point:   api.Point{Timeline: "t", End: 10},
-		Volumes: []api.CloneVolume{{Attach: api.Attach{NBD: "nbd://h/vm1@look"}}},
+		Volumes: []api.CloneVolume{{Volume: "vm1", Export: "vm1@look"}},
 	}}, nil
 }
 

@@ -37,7 +37,8 @@ type fake struct {
 	failbacks []api.FailbackRun
 	alerts    []api.Alert
 	minutes   []api.TrafficMinute
-	hangs     bool // queries for points and clones wait until they are canceled
+	discarded uint64 // bytes in the journal
+	hangs     bool   // queries for points and clones wait until they are canceled
 }
 
 var _ Source = (*fake)(nil)

@@ -1,11 +1,10 @@
 package web
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -15,7 +14,7 @@ const filesShown = 1000
 // filesPage shows a directory of a volume at a point.
 func (s *Site) filesPage() *page {
 	return &page{
-		path: "/groups/{group}/points/{point}/files",
+		path: "/groups/{group}/files",
 		file: "files.html",
 		nav:  "points",
 		role: RoleOperator,
@@ -23,89 +22,87 @@ func (s *Site) filesPage() *page {
 	}
 }
 
+// pointFilesPage is filesPage under its address in releases up to 0.7.0.
+func (s *Site) pointFilesPage() *page {
+	p := s.filesPage()
+	p.path = "/groups/{group}/points/{point}/files"
+	return p
+}
+
 // machineFilesPage is filesPage for the disks of a machine.
 func (s *Site) machineFilesPage() *page {
-	return &page{
-		path: "/machines/{machine}/files",
-		file: "files.html",
-		nav:  "machines",
-		role: RoleOperator,
-		open: openMachineFiles,
-	}
+	p := s.filesPage()
+	p.path = "/machines/{machine}/files"
+	p.nav = "machines"
+	return p
 }
 
 // filesView is a directory.
 type filesView struct {
-	api.PointFiles
-	Problem *api.Problem
-	Back    breadcrumb    // the page of the point or the machine
-	Disks   []machineDisk // of a machine
-	Page    string        // URL prefix of this page, to which a volume is appended
-	Way     []breadcrumb  // from the root to the directory
-	File    string        // URL prefix for downloads, to which the file's path is appended
-	Tar     string        // the same for a directory
-	Verb    string        // text of the download links
+	restoreTarget
+	Path  string          // as requested
+	Files *api.PointFiles // nil if there is a problem, or the point must be assembled first
+	Way   []breadcrumb    // from the root to the directory
 }
 
 // breadcrumb is one directory in the breadcrumb trail.
 type breadcrumb struct{ Name, Path string }
 
 func openFiles(ctx context.Context, v *visit) error {
-	group, point := v.http.PathValue("group"), v.http.PathValue("point")
-	view, err := v.files(ctx, group, point, v.query("volume"))
-	view.Back = breadcrumb{"Point " + point, "/groups/" + url.PathEscape(group) + "/points/" + url.PathEscape(point)}
-	view.Page = view.Back.Path + "/files?volume="
-	v.title, v.model = "Files of "+view.Volume+" at "+point, view
-	return err
-}
-
-func openMachineFiles(ctx context.Context, v *visit) error {
-	m, err := v.machine()
+	target, err := v.restoreTarget(ctx)
 	if err != nil {
 		return err
 	}
 
-	p, err := v.chosenPoint(ctx, m)
-	if err != nil {
-		return err
+	view := filesView{restoreTarget: target, Path: v.http.URL.Query().Get("path")}
+	view.Way = breadcrumbs(view.Path)
+	v.title = "Files of " + target.subject()
+	if target.Point != nil {
+		v.title += " as of " + momentText(target.Point.At)
 	}
 
-	disks := m.disksAt(p)
-	if len(disks) == 0 {
-		return fmt.Errorf("%w: the recovery point has no disk", api.ErrNotFound)
+	if target.Point != nil && !target.Point.Unassembled {
+		files, err := v.site.opt.Source.PointFiles(ctx, target.Ref, target.Point.Label(), target.Volume, view.Path, filesShown)
+		if err != nil { // another time, disk or directory may be readable
+			view.Problem = api.ProblemOf(v.explainOutage(err))
+		} else {
+			view.Files = &files
+			view.Way = breadcrumbs(files.Path)
+		}
 	}
 
-	point, volume := p.Point.ExactLabel(), cmp.Or(v.query("volume"), disks[0].Volume)
-	view, err := v.files(ctx, m.GroupID, point, volume)
-	if err != nil { // the other disks may be readable
-		view.Volume, view.Problem = volume, api.ProblemOf(v.explainOutage(err))
-	}
-
-	view.Back = breadcrumb{m.Title(), "/machines/" + m.GroupID + "?point=" + point}
-	view.Page, view.Disks = "/machines/"+m.GroupID+"/files?point="+point+"&volume=", disks
-	v.title, v.model = "Files of "+m.Title()+" as of "+momentText(p.Time), view
+	v.model = view
 	return nil
 }
 
-// files reads the directory that the request names.
-func (v *visit) files(ctx context.Context, group, point, volume string) (filesView, error) {
-	f, err := v.site.opt.Source.PointFiles(ctx, group, point, volume, v.http.URL.Query().Get("path"), filesShown)
-	if err != nil {
-		return filesView{}, err
+// Directory returns the address of this page for another directory.
+func (f filesView) Directory(path string) string {
+	return f.Address("/files", f.Volume) + "&path=" + url.QueryEscape(path)
+}
+
+// Download returns the address of a file's content, or of a directory's archive.
+func (f filesView) Download(entry api.PointFile) string {
+	address := downloadAddress(f.Ref, timedPoint(f.Point.Snapshot), f.Volume, entry)
+	if f.Files.Unreplayed != "" {
+		address += "&ignore_journal=true"
+	}
+	return address
+}
+
+// downloadAddress has the point's time, so that it also works after retention has left the point
+// only in the journal.
+func downloadAddress(group string, point api.Point, volume string, entry api.PointFile) string {
+	call := "/file?"
+	if entry.Type == "directory" {
+		call = "/archive?"
 	}
 
-	base, query, verb := "/api/v1/groups/"+url.PathEscape(group)+"/snapshots/"+url.PathEscape(point), "?volume="+url.QueryEscape(f.Volume), "Download"
-	if f.Unreplayed != "" {
-		query, verb = query+"&ignore_journal=true", "Download anyway"
+	query := url.Values{"volume": {volume}, "path": {entry.Path}}
+	if !point.Time.IsZero() {
+		query.Set("time", point.Time.UTC().Format(time.RFC3339Nano))
 	}
 
-	return filesView{
-		PointFiles: f,
-		Way:        breadcrumbs(f.Path),
-		Verb:       verb,
-		File:       base + "/file" + query + "&path=",
-		Tar:        base + "/archive" + query + "&path=",
-	}, nil
+	return "/api/v1/groups/" + url.PathEscape(group) + "/snapshots/" + point.ExactLabel() + call + query.Encode()
 }
 
 // breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one

@@ -8,11 +8,12 @@ import (
 
 func (s *Site) groupPage() *page {
 	return &page{
-		path:  "/groups/{group}",
-		file:  "group.html",
-		nav:   "points",
-		role:  RoleViewer,
-		parts: groupParts,
+		path:     "/groups/{group}",
+		file:     "group.html",
+		nav:      "points",
+		role:     RoleViewer,
+		redirect: toRestore,
+		parts:    groupParts,
 		open: func(_ context.Context, v *visit) error {
 			g, err := v.group()
 			v.title, v.model = "Group "+g.Title(), g
@@ -40,7 +41,7 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 		}
 	}
 
-	parts := append(pointsParts(ctx, v, g), v.journalParts(ctx, g)...)
+	parts := pointsParts(ctx, v, g)
 	if g.Protection != nil {
 		parts = append(parts, part{"machine", "machine", machineView{*g.Protection, machineLabel(g)}})
 	}

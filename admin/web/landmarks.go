@@ -14,12 +14,17 @@ const drillsEvery = 10 * time.Second
 type landmark struct {
 	Kind, Text string
 	At         time.Time
-	Point      api.Point // zero if no point is that old
+	Point      api.Point // with its time; zero if no point is that old
 }
 
 // Symbol marks the landmark in the timeline.
 func (l landmark) Symbol() string {
 	return map[string]string{"snapshot": "◆", "drill": "✓", "alert": "▲"}[l.Kind]
+}
+
+func timedPoint(p api.Snapshot) api.Point {
+	p.Point.Time = p.Time
+	return p.Point
 }
 
 func samePoint(a, b api.Point) bool { return a.Timeline == b.Timeline && a.End == b.End }
@@ -35,7 +40,7 @@ func (v *visit) landmarks(ctx context.Context, g api.Group, points []api.Snapsho
 
 	for _, p := range points {
 		if p.Name != "" {
-			add(landmark{"snapshot", "Snapshot " + p.Name, p.Time, p.Point})
+			add(landmark{"snapshot", "Snapshot " + p.Name, p.Time, timedPoint(p)})
 		}
 	}
 
@@ -57,7 +62,7 @@ func (v *visit) landmarks(ctx context.Context, g api.Group, points []api.Snapsho
 		}
 		l := landmark{Kind: "alert", Text: "Ransomware alert", At: a.Since}
 		if i := slices.IndexFunc(points, func(p api.Snapshot) bool { return !p.Time.After(a.Since) }); i >= 0 {
-			l.Point = points[i].Point
+			l.Point = timedPoint(points[i])
 		}
 		add(l)
 	}

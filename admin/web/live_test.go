@@ -194,7 +194,7 @@ func TestLongFragment(t *testing.T) {
 	t.Cleanup(h.Close)
 
 	var kinds []string
-	for e := range openEvents(t, h.URL, "/groups/g0/diff?volume=vm0&from=a&to=b") {
+	for e := range openEvents(t, h.URL, "/groups/g0/diff?volume=vm0&from=10&to=20") {
 		if kinds = append(kinds, e[0]); e[0] == "content" && !strings.Contains(e[1], "hosts") {
 			t.Errorf("found %s", e[1])
 		}

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,12 +11,13 @@ import (
 
 func (s *Site) machinePage() *page {
 	return &page{
-		path:  "/machines/{machine}",
-		file:  "machine.html",
-		nav:   "machines",
-		role:  RoleViewer,
-		open:  openMachine,
-		parts: machineParts,
+		path:     "/machines/{machine}",
+		file:     "machine.html",
+		nav:      "machines",
+		role:     RoleViewer,
+		redirect: toRestore,
+		open:     openMachine,
+		parts:    machineParts,
 	}
 }
 
@@ -29,10 +29,6 @@ type machineDetail struct {
 	Viewer    Viewer
 	Retirable bool // by this viewer at this daemon
 	Disks     []machineDisk
-
-	Point   *api.Snapshot // the selected recovery point; nil stands for the newest one
-	Problem *api.Problem  // why that point cannot be shown
-	Unready bool          // the request picks a time, which selects no stored point
 }
 
 // Size returns the size of all disks.
@@ -41,14 +37,6 @@ func (m machineDetail) Size() (bytes int64) {
 		bytes += d.Size
 	}
 	return bytes
-}
-
-// HasPoints reports whether the first copy is complete.
-func (m machineDetail) HasPoints() bool {
-	if m.CopiedHere() {
-		return m.Own.Protection.Point != nil
-	}
-	return m.Recovery.State != api.RecoveryFirstSync || len(m.Recovery.Unsynced) > 0
 }
 
 // CopiedHere reports whether this daemon receives the machine's rounds.
@@ -92,63 +80,28 @@ func (v *visit) machine() (machineDetail, error) {
 	}, nil
 }
 
-// chosenPoint returns the recovery point that the request names, or else the newest readable one.
-func (v *visit) chosenPoint(ctx context.Context, m machineDetail) (api.Snapshot, error) {
-	if label := v.query("point"); label != "" {
-		return v.site.opt.Source.Snapshot(ctx, m.GroupID, label)
-	}
-	newest, found, err := api.NewestReadable(func(before uint64, limit int) ([]api.Snapshot, bool, error) {
-		return v.site.opt.Source.SnapshotsBefore(ctx, m.GroupID, before, limit)
-	})
-	if !found {
-		return api.Snapshot{}, cmp.Or(err, fmt.Errorf("%w: %s has no recovery point yet", api.ErrNotFound, m.Name))
-	}
-	return newest, nil
-}
-
-func openMachine(ctx context.Context, v *visit) error {
+func openMachine(_ context.Context, v *visit) error {
 	m, err := v.machine()
-	if err != nil {
-		return err
-	}
-
-	if v.query("point") != "" {
-		if p, err := v.chosenPoint(ctx, m); err != nil {
-			m.Problem = api.ProblemOf(v.explainOutage(err))
-		} else {
-			m.Point = &p
-		}
-	}
-
-	if picked := v.pickedTime(ctx, m.GroupID); picked != nil && picked.Stored() {
-		m.Point = &picked.Point
-	} else if picked != nil {
-		m.Unready = true
-	}
-
-	v.title, v.model = m.Title(), m
-	return nil
+	v.title = m.Title()
+	v.model = m
+	return err
 }
 
-// machineParts keeps changing figures out of the parts "selected" and "manage", so that their forms
-// are not replaced while in use.
-func machineParts(ctx context.Context, v *visit) ([]part, error) {
+// machineParts keeps changing figures out of the part "manage", so that its forms are not replaced
+// while in use.
+func machineParts(_ context.Context, v *visit) ([]part, error) {
 	m, err := v.machine()
 	if err != nil {
 		return []part{{"alerts", "problem", api.ProblemOf(err)}}, nil
 	}
 
-	opened := v.model.(machineDetail)
-	m.Point, m.Problem = opened.Point, opened.Problem
-	m.Unready = opened.Unready
-	g := m.Own
-	g.ID = m.GroupID
-
-	parts := []part{{"alerts", "banners", m.banners(v.status)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
-		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "timeline", v.timeline(ctx, g, m.Point)},
-		{"selected", "selectedpoint", m}, {"manage", "managemachine", m}}
-
-	return append(parts, v.journalParts(ctx, g)...), nil
+	return []part{
+		{"alerts", "banners", m.banners(v.status)},
+		{"activity", "activity", activityOf(v.status, m.GroupID)},
+		{"state", "machinestate", m},
+		{"actions", "machineactions", m},
+		{"manage", "managemachine", m},
+	}, nil
 }
 
 // banners returns the machine's problems. If an incident concerns it, the site's situation takes
@@ -173,8 +126,8 @@ type restorePreview struct {
 // request.
 func (s *Site) restoreFragment() *page {
 	return &page{
-		path:     "/machines/{machine}/restore",
-		file:     "restore.html",
+		path:     "/machines/{machine}/restore/review",
+		file:     "restorereview.html",
 		nav:      "machines",
 		role:     RoleAdmin,
 		fragment: true,
@@ -195,7 +148,7 @@ func (s *Site) restoreFragment() *page {
 			}
 
 			if in.Point == "" { // the confirmation is for the reviewed point, even if a newer one arrives
-				p, err := v.chosenPoint(ctx, m)
+				p, err := v.newestPoint(ctx, m.GroupID)
 				if err != nil {
 					return nil, err
 				}

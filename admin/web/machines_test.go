@@ -63,22 +63,24 @@ func TestOnlyActionsThatApply(t *testing.T) {
 	f := withMachines(api.RoleGateway, 2)
 	f.machines.Items[1].Away = true
 	site := newSite(t, f)
-	expectPage(t, site, "/machines/web0?point=500", "Review restore", "Create snapshot", "!Fail back", "!Run drill")
-	expectPage(t, site, "/machines/web1?point=500", "Fail back", "!Review restore")
-	expectPage(t, site, "/machines/g0/restore?point=500&digest=d", "will be shut down", "/images/web.qcow2", "/machines/web0/restore", `value="d"`, `name="stop"`, "data-confirm")
-	expectPage(t, site, "/machines/g0/restore?point=500&only=vda,+vdb&start=on&compare_first=on", `name="compare_first"`, `name="start"`, `name="only" value="vda, vdb"`, "!stays shut off")
-	expectPage(t, site, "/machines/g0/restore?point=500&as=old", "The original is not changed", `!name="stop"`)
-	expectPage(t, site, "/groups/g0/points/500", "/machines/g0?point=500", "!Revert the volume")
+	expectPage(t, site, "/machines/web0", "Create snapshot", "!Fail back")
+	expectPage(t, site, "/machines/web0/restore?point=500", "Review restore", "!Run drill")
+	expectPage(t, site, "/machines/web1", "Fail back")
+	expectPage(t, site, "/machines/web1/restore?point=500", "Browse files", "!Review restore")
+	expectPage(t, site, "/machines/g0/restore/review?point=500&digest=d", "will be shut down", "/images/web.qcow2", "/machines/web0/restore", `value="d"`, `name="stop"`, "data-confirm")
+	expectPage(t, site, "/machines/g0/restore/review?point=500&only=vda,+vdb&start=on&compare_first=on", `name="compare_first"`, `name="start"`, `name="only" value="vda, vdb"`, "!stays shut off")
+	expectPage(t, site, "/machines/g0/restore/review?point=500&as=old", "The original is not changed", `!name="stop"`)
+	expectPage(t, site, "/groups/g0/points/500", "/restore?point=500", "!Revert the volume")
 	expectPage(t, site, "/volumes/vm0", "Sensitivity", "!Attach it", "!Grow to", "!Move the volume")
 	expectPage(t, site, "/protect?vm=db", "POST /api/v1/vms", "checked> db", `"joined"> mail`, "it is outdated", `!value="u3"`)
 	f.viewer.Role = RoleOperator
 
-	for _, path := range []string{"/machines/g0/restore?point=500", "/plan-editor?name=shop"} {
+	for _, path := range []string{"/machines/g0/restore/review?point=500", "/plan-editor?name=shop"} {
 		expectPage(t, site, path, "needs the role admin")
 	}
 
 	f.viewer.Role = RoleViewer
-	for _, path := range []string{"/machines/web0?point=500", "/protect", "/failback?plan=shop"} {
+	for _, path := range []string{"/machines/web0/restore?point=500", "/protect", "/failback?plan=shop"} {
 		expectPage(t, site, path, "you need the role", `!data-call="POST`, "!data-show")
 	}
 }
@@ -128,9 +130,9 @@ func TestPagesDoNotWaitForTheCluster(t *testing.T) {
 	f := withMachines(api.RoleGateway, 1)
 	f.hangs = true
 	site := newSite(t, f)
-	expectPage(t, site, "/machines/web0", "Current state", "Waiting for the cluster")
+	expectPage(t, site, "/machines/web0", "Current state")
 	f.change(func(st *api.Status) { st.Outage = &api.Outage{Reason: "no route"} })
-	expectPage(t, site, "/machines/web0?point=500", "Current state", "no route")
+	expectPage(t, site, "/machines/web0/restore?point=500", "Select time", "no route")
 	expectPage(t, site, "/groups/g0/points/500", "no route")
 	expectPage(t, site, "/groups/g0", "not known at the moment")
 }

@@ -20,6 +20,8 @@ type page struct {
 	nav      string // the page's navigation entry
 	role     Role   // the required role
 	fragment bool   // render only "content", for insertion into another page
+	// redirect, if not nil, returns the address of a page that answers the request instead, or "".
+	redirect func(v *visit) string
 	// open loads the page's subject and sets the visit's title and model. It is called once.
 	open func(ctx context.Context, v *visit) error
 	// parts returns the live parts. It is called once a second, and is nil for a static page.
@@ -131,6 +133,13 @@ func (s *Site) serve(p *page) http.Handler {
 		if v.onlyAtPrimary() {
 			http.Redirect(w, r, pairPath, http.StatusSeeOther)
 			return
+		}
+
+		if p.redirect != nil {
+			if address := p.redirect(v); address != "" {
+				http.Redirect(w, r, address, http.StatusSeeOther)
+				return
+			}
 		}
 
 		err := v.begin(r.Context())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/url"
 	"slices"
 	"time"
 
@@ -14,12 +15,13 @@ const pointEvery = 3 * time.Second // interval between cluster queries for one v
 
 func (s *Site) pointPage() *page {
 	return &page{
-		path:  "/groups/{group}/points/{point}",
-		file:  "point.html",
-		nav:   "points",
-		role:  RoleViewer,
-		open:  openPoint,
-		parts: pointParts,
+		path:     "/groups/{group}/points/{point}",
+		file:     "point.html",
+		nav:      "points",
+		role:     RoleViewer,
+		redirect: toPointInJournal,
+		open:     openPoint,
+		parts:    pointParts,
 	}
 }
 
@@ -33,9 +35,6 @@ type pointView struct {
 	Rows   []pointVolume
 	Moment []api.Snapshot // the points of the same moment in all groups; empty for a single snapshot
 	Clones []api.Clone
-
-	Machine    string // the ID of the group, if it is the copy of a machine
-	Revertible bool
 }
 
 // pointVolume is a volume within a point.
@@ -44,12 +43,31 @@ type pointVolume struct {
 	Shares []barPart
 }
 
-// Label returns the name or the number by which the page's address selects the point.
-func (p pointView) Label() string {
-	if end, _, exact := api.ParseExactLabel(p.Key); exact {
-		return end
+// Selector returns the text that selects the point in a command: its name, or else its time.
+func (p pointView) Selector() string {
+	if p.Name != "" || p.Time.IsZero() {
+		return p.Key
 	}
-	return p.Key
+	return p.Time.Local().Format(time.RFC3339Nano)
+}
+
+// Restore returns the address of the restore page for the point.
+func (p pointView) Restore() string {
+	return "/groups/" + url.PathEscape(p.Ref) + "/restore?" + pointQuery(p.Point.ExactLabel(), p.Time).Encode()
+}
+
+// toPointInJournal leads to the restore page if the address has a time, and its point is no longer
+// stored.
+func toPointInJournal(v *visit) string {
+	if v.query("time") == "" || v.streams() || v.status.Outage.Unreached() {
+		return ""
+	}
+
+	group, label := v.http.PathValue("group"), v.http.PathValue("point")
+	if _, err := v.site.opt.Source.Snapshot(v.http.Context(), group, label); !errors.Is(err, api.ErrNotFound) {
+		return ""
+	}
+	return "/groups/" + url.PathEscape(group) + "/restore?" + url.Values{"point": {label}, "time": {v.query("time")}}.Encode()
 }
 
 func openPoint(ctx context.Context, v *visit) error {
@@ -65,7 +83,12 @@ func openPoint(ctx context.Context, v *visit) error {
 		view.Moment[i].Group = cmp.Or(g.Title(), p.Group)
 	}
 
-	v.title, v.model = "Point "+view.Label(), view
+	v.title = "Recovery point of " + momentText(view.Time)
+	if view.Name != "" {
+		v.title = "Snapshot " + view.Name
+	}
+
+	v.model = view
 	return err
 }
 
@@ -86,11 +109,6 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 
 	g, _ := v.group() // the points of a deleted group can still be shown
 	view.Of = cmp.Or(g.Title(), p.Group)
-	if g.Protection != nil || g.RoundSeconds > 0 {
-		view.Machine = g.ID
-	}
-
-	view.Revertible = !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}
@@ -113,7 +131,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 // clones, and whether it was deleted.
 func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	view, err := pointOf(ctx, v)
-	out := pointProblem{Key: view.Key}
+	var out pointProblem
 	switch {
 	case errors.Is(err, api.ErrNotFound):
 		out.Gone = true
@@ -124,12 +142,13 @@ func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 
 	last, _ := v.model.(pointView) // keep the last state while the cluster is unreachable
+	out.Restore = last.Restore()
 	return []part{{"trouble", "pointtrouble", out}, {"about", "pointabout", last}, {"open", "pointclones", last}}, nil
 }
 
 // pointProblem says why the current state of a point cannot be shown.
 type pointProblem struct {
-	Key     string
+	Restore string // the address of the restore page
 	Gone    bool
 	Problem *api.Problem
 }

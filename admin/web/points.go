@@ -2,48 +2,48 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
 const (
-	pointsShown  = 50 // rows at a time
 	pointsEvery  = 2 * time.Second
 	diffFilesMax = 500
 )
 
-// pointsView is the live content of the page of a group's recovery points.
+// pointsView is what the page of a group says about its recovery points.
 type pointsView struct {
-	Group    api.Group
-	Problem  *api.Problem // why there is no list
-	Outage   *api.Outage
-	Line     timeline
-	Rows     []api.Snapshot
-	Older    uint64 // number before which there are more; 0 when there are none
-	Clones   []api.Clone
-	Operator bool
+	Group     api.Group
+	Problem   *api.Problem // why there is no list
+	Outage    *api.Outage
+	HasPoints bool
+	Named     int
+	Snapshots []api.Snapshot // the newest of the named points
+	Clones    []api.Clone
+	Operator  bool
 }
 
 func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
-	points, err := cachedCall(v, "points", pointsEvery, func() (p pointsView, err error) {
-		if o := view.Outage; o.Unreached() { // a query would delay the page
-			return p, outageError(o)
+	outline, err := cachedCall(v, "outline", pointsEvery, func() (api.PointOutline, error) {
+		if view.Outage.Unreached() { // a query would delay the page
+			return api.PointOutline{}, outageError(view.Outage)
 		}
-		p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0)
-		return p, err
+		return v.site.opt.Source.PointOutline(ctx, g.ID)
 	})
 	if err != nil {
 		view.Problem = api.ProblemOf(err)
 	}
 
-	view.Line, view.Rows, view.Older = v.timeline(ctx, g, nil), points.Rows, points.Older
-	view.Line.pointPages = "/groups/" + groupRef(g) + "/points/"
-	if view.Older == 0 { // the cluster also counts the incomplete points of a first copy, which are not listed
-		view.Line.All = len(view.Rows)
+	view.HasPoints = len(outline.Points) > 0
+	view.Named = outline.Named
+	for _, p := range outline.Points {
+		if p.Name != "" {
+			view.Snapshots = append(view.Snapshots, p)
+		}
 	}
 
 	clones, _ := cachedCall(v, "clones", pointsEvery, func() ([]api.Clone, error) { return v.site.opt.Source.Clones(ctx) })
@@ -53,47 +53,7 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 		}
 	}
 
-	return []part{{"timeline", "pointsummary", view}, {"points", "pointlist", view}, {"clones", "clonelist", view}}
-}
-
-// pageOf returns the newest points numbered below before (0 for no bound), and the number at which
-// the next page starts.
-func (s *Site) pageOf(ctx context.Context, g api.Group, before uint64) (rows []api.Snapshot, older uint64, err error) {
-	rows, more, err := s.opt.Source.SnapshotsBefore(ctx, g.ID, before, pointsShown)
-	if more {
-		older = rows[len(rows)-1].Number
-	}
-	return rows, older, err
-}
-
-// olderFragment returns the fragment with the next rows of the list of points.
-func (s *Site) olderFragment() *page {
-	return &page{
-		path:     "/groups/{group}/older",
-		file:     "older.html",
-		nav:      "points",
-		role:     RoleViewer,
-		fragment: true,
-		open: func(ctx context.Context, v *visit) error {
-			g, err := v.group()
-			if err != nil {
-				return err
-			}
-
-			before, err := strconv.ParseUint(v.http.URL.Query().Get("before"), 10, 64)
-			if err != nil {
-				return fmt.Errorf("%w: before: %w", api.ErrInvalid, err)
-			}
-
-			rows, older, err := s.pageOf(ctx, g, before)
-			if err != nil {
-				return err
-			}
-
-			v.model = pointsView{Group: g, Rows: rows, Older: older, Operator: v.viewer.MayOperate()}
-			return nil
-		},
-	}
+	return []part{{"summary", "pointsummary", view}, {"points", "snapshotlist", view}, {"clones", "clonelist", view}}
 }
 
 // diffFragment compares two points.
@@ -104,15 +64,58 @@ func (s *Site) diffFragment() *page {
 		nav:      "points",
 		role:     RoleOperator,
 		fragment: true,
-		long: func(ctx context.Context, v *visit, report func(api.Progress)) (any, error) {
-			q := v.http.URL.Query()
-			if q.Get("from") == "" || q.Get("volume") == "" {
-				return nil, fmt.Errorf("%w: give the volume and the point to start from", api.ErrInvalid)
-			}
-			d, err := v.site.opt.Source.Diff(ctx, q.Get("volume"), q.Get("from"), q.Get("to"), diffFilesMax, report)
-			return diffView{d, barOfBytes(d.Classes), q.Get("from"), q.Get("to")}, err
-		},
+		long:     comparePoints,
 	}
+}
+
+func comparePoints(ctx context.Context, v *visit, report func(api.Progress)) (any, error) {
+	if v.query("from") == "" || v.query("volume") == "" {
+		return nil, fmt.Errorf("%w: give the volume and the point to start from", api.ErrInvalid)
+	}
+
+	from, err := v.storedPoint(ctx, v.query("from"), report)
+	if err != nil {
+		return nil, err
+	}
+
+	view := diffView{FromName: pointName(from)}
+	var toLabel string
+	if text := v.query("to"); text != "" {
+		to, err := v.storedPoint(ctx, text, report)
+		if err != nil {
+			return nil, err
+		}
+		toLabel = to.Point.ExactLabel()
+		view.ToName = pointName(to)
+	}
+
+	view.SnapshotDiff, err = v.site.opt.Source.Diff(ctx, v.query("volume"), from.Point.ExactLabel(), toLabel, diffFilesMax, report)
+	view.Shares = barOfBytes(view.Classes)
+	return view, err
+}
+
+// storedPoint returns the point of the page's group that a name, a number or a time selects. It has
+// the point assembled if necessary.
+func (v *visit) storedPoint(ctx context.Context, text string, report func(api.Progress)) (api.Snapshot, error) {
+	group := v.http.PathValue("group")
+	point, err := v.site.opt.Source.Snapshot(ctx, group, text)
+	if !errors.Is(err, api.ErrNotFound) || !isTime(text) {
+		return point, err
+	}
+
+	at, err := parseTime(text, time.Now())
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return v.site.opt.Source.AssembleSnapshot(ctx, group, at, report)
+}
+
+// pointName returns the time of a point, after its name if it has one.
+func pointName(p api.Snapshot) string {
+	if p.Name == "" {
+		return momentText(p.Time)
+	}
+	return p.Name + " (" + momentText(p.Time) + ")"
 }
 
 // diffView is the difference between two points.

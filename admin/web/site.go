@@ -75,7 +75,7 @@ type templates func() (*template.Template, error)
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
 		names := []string{"templates/layout.html", "templates/parts.html", "templates/groupparts.html", "templates/machineparts.html",
-			"templates/timelineparts.html", "templates/dayparts.html", "templates/journalparts.html", path.Join("templates", file)}
+			"templates/restoreparts.html", "templates/dayparts.html", "templates/journalparts.html", path.Join("templates", file)}
 		onAppliance := s.opt.Source.Status().Appliance
 		if onAppliance {
 			names = append(names, "templates/applianceparts.html")

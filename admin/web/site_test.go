@@ -59,12 +59,13 @@ func TestPages(t *testing.T) {
 		{"/volumes/vm1", []string{"10.0.0.7:5", `x="0" y="4"`, "SmallData"}},
 		{"/volumes/v1", []string{"vm1"}},
 		{"/groups", []string{"gateway-2/main", `href="/groups/gateway-2%2Fmain"`}},
-		{"/groups/g1", []string{"1,000", "name-1000", `hx-get="/groups/gateway-1%2Fmain/older?before=9510"`, "vm1@look", `data-call="DELETE /api/v1/clones/look"`}},
-		{"/groups/g1/older?before=9510", []string{">9500<", "before=9010"}},
-		{"/groups/g1/points/9990", []string{"Point 9990", "weir snapshot export vm1@9990", `data-call="PATCH /api/v1/groups/g1/snapshots/9990"`}},
+		{"/groups/g1", []string{"name-1000", `href="/groups/gateway-1%2Fmain/restore"`, `href="/clones/look"`, `data-call="DELETE /api/v1/clones/look"`}},
+		{"/groups/g1/restore", []string{"<h1>Restore vm1", "Browse files", "Create clone", "Revert the volume"}},
+		{"/clones/look", []string{"Attach vm1@look to a host", "connect example.com", "Delete clone"}},
+		{"/groups/g1/points/9990", []string{"Recovery point of 15 Nov 2023 15:52:20 CET", "vm1@2023-11-15T15:52:20", `value="9990"`}},
 		{"/groups/g1/points/name-900", []string{"until it is deleted", `href="/groups/g2/points/name-900"`}},
-		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/api/v1/groups/g1/snapshots/9990/file?volume=vm1&amp;path=%2Fhome%2Fx%2Fc%26d"}},
-		{"/groups/g1/diff?volume=vm1&from=a", []string{"/etc/&lt;hosts&gt;"}},
+		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/snapshots/9990/file?path=%2Fhome%2Fx%2Fc%26d&amp;time=2023-11-15T14%3A52%3A20Z&amp;volume=vm1"}},
+		{"/groups/g1/diff?volume=vm1&from=9990", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
 		{"/cluster", []string{"2 of 3 nodes are online", "unreachable", "weir cluster replace", "late", "p3 copying it", "Free space", "/srv/standby", "full in about 3 days"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
@@ -128,7 +129,7 @@ func TestMoveLacksDisk(t *testing.T) {
 func TestRolesAndEmptyStates(t *testing.T) {
 	f := &fake{viewer: Viewer{Name: "eve", Role: RoleViewer, CSRF: "tok"}, status: manyGroups(1)}
 	site := newSite(t, f)
-	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/groups/g0", "/groups/g0/points/9990", "/events", "/cluster", "/jobs", "/migrations", "/groups/g1/migration", "/settings", "/groups", "/groups/g0/settings"} {
+	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/groups/g0", "/groups/g0/restore", "/clones/look", "/groups/g0/points/9990", "/events", "/cluster", "/jobs", "/migrations", "/groups/g1/migration", "/settings", "/groups", "/groups/g0/settings"} {
 		body := get(t, site, path).Body.String()
 		if strings.Contains(body, "data-call") || !strings.Contains(body, `<meta name="csrf" content="tok">`) || !strings.Contains(body, "eve") {
 			t.Errorf("%s: a viewer is shown a form, or not who is logged in", path)

@@ -74,7 +74,7 @@ func TestPagesOfAProvider(t *testing.T) {
 		"/volumes":               {"dead/main", `href="/volumes/v1"`},
 		"/volumes/v0":            {"recovery points of slow/main"},
 		"/groups":                {`href="/groups/g1"`},
-		"/groups/g1/points/9990": {"export dead/main/vm1@9990"},
+		"/groups/g1/points/9990": {"dead/main/vm1@2023"},
 		"/groups/g1":             {`href="/groups/g1/points/`},
 	}, "In sync", "No host has used", "Create a volume", "Attach it", "0 B/s")
 }

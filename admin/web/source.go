@@ -44,6 +44,8 @@ type Source interface {
 	// SnapshotAt previews the point that a time selects. With a usable Journal, the result is only
 	// the nearest stored point.
 	SnapshotAt(ctx context.Context, group string, t time.Time) (api.Snapshot, error)
+	// AssembleSnapshot returns the point that a time selects, and has it assembled if necessary.
+	AssembleSnapshot(ctx context.Context, group string, t time.Time, report func(api.Progress)) (api.Snapshot, error)
 	JournalActivity(ctx context.Context, group string, from time.Time, step time.Duration, steps int) ([]api.JournalStep, error)
 	// Moment returns a point and those that were made together with it.
 	Moment(ctx context.Context, group, point string) (api.Moment, error)

@@ -7,7 +7,7 @@ const (
 
 	slotsMax = 64
 	ticksMax = 6 // their labels fit on a phone
-	axisMin  = 5 * time.Minute
+	axisMin  = time.Minute
 )
 
 // timeAxis is a period that is divided into slots of equal length. It includes from, but not to.
@@ -27,7 +27,7 @@ func axisOf(first, last time.Time) timeAxis {
 // roundStep rounds a duration up to a divisor or a multiple of a day.
 func roundStep(least time.Duration) time.Duration {
 	const s, m, h = time.Second, time.Minute, time.Hour
-	for _, step := range []time.Duration{5 * s, 15 * s, 30 * s, m, 2 * m, 5 * m, 15 * m, 30 * m, h, 2 * h, 3 * h, 6 * h, 12 * h} {
+	for _, step := range []time.Duration{s, 2 * s, 5 * s, 15 * s, 30 * s, m, 2 * m, 5 * m, 15 * m, 30 * m, h, 2 * h, 3 * h, 6 * h, 12 * h} {
 		if step >= least {
 			return step
 		}
@@ -36,6 +36,12 @@ func roundStep(least time.Duration) time.Duration {
 }
 
 func (a timeAxis) contains(t time.Time) bool { return !t.Before(a.from) && t.Before(a.to) }
+
+// index returns the number of the slot that contains a time.
+func (a timeAxis) index(t time.Time) int { return int(t.Sub(a.from) / a.slot) }
+
+// start returns the time at which a slot begins.
+func (a timeAxis) start(index int) time.Time { return a.from.Add(time.Duration(index) * a.slot) }
 
 func (a timeAxis) middle() time.Time { return a.from.Add(a.to.Sub(a.from) / 2) }
 

@@ -4,261 +4,305 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"math"
 	"net/url"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/classes"
 )
 
 const (
-	gapsEvery      = 30 * time.Second
 	gapPage        = 200 // points in one query
 	landmarksShown = 6   // the others are folded away
-	barHeightMax   = 80  // pixels
+	zoomFactor     = 60  // how much finer the steps become at most when a bar is selected
+	zoomedSteps    = 80
 )
 
-// period is a length of the timeline that a user can choose. The length 0 stands for the whole
-// history.
-type period struct {
-	Name   string
-	length time.Duration
-}
-
-var periods = []period{{"Hour", time.Hour}, {"Day", day}, {"Week", 7 * day}, {"Month", 31 * day}, {"All", 0}}
-
-// timeline shows the recovery points of a machine or a group on a time axis. The query parameters
-// period and until choose the section.
+// timeline is the chart of the restore page. It shows the changes in the journal, and the stored
+// points where the journal has none. It spans the whole history, unless the query parameters step
+// and around choose a section.
 type timeline struct {
-	All, Named     int
-	Oldest, Newest time.Time
-
-	From, To  time.Time
-	Ticks     []tick
-	Bars      []pointBar // oldest first
-	Width     float64    // of a slot, in percent
-	Largest   uint64
-	Sampled   bool       // the bars represent more points than were read
+	journalChart
 	Landmarks []landmark // of the whole history, newest first
 	Folded    []landmark
+	Links     []timelineLink
+	Zooms     bool // selecting a bar also zooms in
 
-	Periods, Moves []timelineLink
+	HasJournal, HasStored, HasTrouble bool
 
-	Loading bool
-	Problem *api.Problem
+	Loading        bool
+	Problem        *api.Problem
+	JournalProblem *api.Problem
 
-	section    url.Values // the parameters that show this section again
-	pointPages string     // the prefix of the links to points; if empty, they select the point on the same page
+	axis   timeAxis
+	volume string // the links keep it
 }
 
-// timelineLink leads to another section or point.
-type timelineLink struct {
-	ID, Text, Path string
-	Current        bool
+// timelineLink leads to another section.
+type timelineLink struct{ ID, Text, Path string }
+
+// Link returns the address that selects the point of a landmark.
+func (t timeline) Link(l landmark) string {
+	return t.address(pointQuery(l.Point.ExactLabel(), l.Point.Time), 0, time.Time{})
 }
 
-// pointBar represents the recovery points in one slot of the axis.
-type pointBar struct {
-	api.Snapshot         // the newest of them
-	X, Height    float64 // in percent and in pixels
-	Sent         uint64  // the most of any of them
-	Marks        []landmark
-	Trouble      bool
-	Selected     bool
-}
-
-// Link returns the address that selects a point, and leaves the bars in place.
-func (t timeline) Link(p api.Point) string {
-	if t.pointPages != "" {
-		return t.pointPages + p.ExactLabel()
+// address returns the address of this page for a point and a section. The step 0 stands for the
+// whole history.
+func (t timeline) address(query url.Values, step time.Duration, around time.Time) string {
+	if t.volume != "" {
+		query.Set("volume", t.volume)
 	}
-	return timelinePath(t.section, "point", p.ExactLabel())
+	if step > 0 {
+		query.Set("step", fmt.Sprint(int64(step/time.Second)))
+		query.Set("around", fmt.Sprint(around.Unix()))
+	}
+	return "?" + query.Encode()
 }
 
-// timelinePath returns the address of this page with the parameters q, of which one is replaced.
-func timelinePath(q url.Values, name, value string) string {
-	q = maps.Clone(q)
-	q.Set(name, value)
-	maps.DeleteFunc(q, func(_ string, values []string) bool { return values[0] == "" })
-	return "?" + q.Encode() + "#timeline"
-}
-
-func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapshot) timeline {
+// timeline returns the chart of a group. selected may be nil.
+func (v *visit) timeline(ctx context.Context, g api.Group, selected *pointChoice) timeline {
 	if v.status.Outage.Unreached() {
-		return timeline{Problem: api.ProblemOf(outageError(v.status.Outage))}
+		return timeline{} // the page's frame reports the outage
 	}
 
-	if !v.streams() { // an outage may not have been detected yet, and the stream supplies what is missing
+	// An outage may not have been detected yet, and the stream supplies what is missing.
+	if !v.streams() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, outagePatience)
 		defer cancel()
 	}
 
-	outline, err := cachedCall(v, "outline", pointsEvery, func() (api.PointOutline, error) { return v.site.opt.Source.PointOutline(ctx, g.ID) })
+	line, err := cachedCall(v, "timeline", journalEvery, func() (timeline, error) { return v.drawTimeline(ctx, g, selected) })
 	if err != nil {
 		return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
+	}
+	return line
+}
+
+func (v *visit) drawTimeline(ctx context.Context, g api.Group, selected *pointChoice) (timeline, error) {
+	outline, err := v.site.opt.Source.PointOutline(ctx, g.ID)
+	if err != nil {
+		return timeline{}, err
 	}
 
 	points := slices.DeleteFunc(slices.Clone(outline.Points), func(p api.Snapshot) bool { return p.Time.IsZero() })
 	if len(points) == 0 {
-		return timeline{}
+		return timeline{}, nil
 	}
 
-	out := timeline{All: outline.All, Named: outline.Named}
-	axis := out.chooseSection(v, points, selected)
-	if out.Sampled = outline.All > len(points) && len(points) > slotsMax; out.Sampled {
-		more, err := cachedCall(v, "gaps", gapsEvery, func() ([]api.Snapshot, error) { return v.site.fillGaps(ctx, g.ID, points, axis, selected) })
+	line := timeline{volume: v.query("volume"), HasJournal: hasJournal(g)}
+	line.chooseSection(v, g, points, selected)
+
+	sampled := outline.All > len(points) && len(points) > slotsMax
+	if sampled {
+		more, err := v.site.fillGaps(ctx, g.ID, points, line.axis)
 		if err != nil {
-			return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
+			return timeline{}, err
 		}
 		points = append(points, more...)
 	}
 
 	slices.SortStableFunc(points, func(a, b api.Snapshot) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Number, a.Number)) })
 	points = slices.CompactFunc(points, func(a, b api.Snapshot) bool { return samePoint(a.Point, b.Point) })
+
+	// The stored points are worth showing even if the journal cannot be read.
+	slots := line.slotsOf(points)
+	if line.HasJournal {
+		if err := v.readJournal(ctx, g, line.axis, slots); err != nil {
+			line.JournalProblem = api.ProblemOf(err)
+		}
+	}
+
 	marks := v.landmarks(ctx, g, points)
-	n := min(len(marks), landmarksShown)
-	out.Landmarks, out.Folded = marks[:n], marks[n:]
-	out.draw(axis, points, marks, selected)
-	out.linkNeighbours(points, selected)
-	return out
+	shown := min(len(marks), landmarksShown)
+	line.Landmarks = marks[:shown]
+	line.Folded = marks[shown:]
+
+	line.draw(slots, marks, selected)
+	line.linkBars(slots, sampled, v.status.Now)
+	return line, nil
 }
 
-// chooseSection returns the axis that the request asks for, and sets the links to other sections. A
-// selected point is always on it.
-func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.Snapshot) timeAxis {
+// chooseSection sets the axis that the request asks for, and the links to other sections.
+func (t *timeline) chooseSection(v *visit, g api.Group, points []api.Snapshot, selected *pointChoice) {
 	byTime := func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) } // a provider's clock may have gone back
-	oldest, newest := slices.MinFunc(points, byTime).Time, slices.MaxFunc(points, byTime).Time
-	t.Oldest, t.Newest, t.section = oldest, newest, url.Values{}
+	oldest := slices.MinFunc(points, byTime).Time
+	newest := slices.MaxFunc(points, byTime).Time
+	if hasJournal(g) && g.Kept.JournalSince.Before(oldest) {
+		oldest = g.Kept.JournalSince
+	}
 
-	name, end := v.requestedSection(points)
-	var length time.Duration
-	for _, p := range periods {
-		current := p.Name == name
-		if current {
-			length = p.length
+	t.axis = axisOf(oldest, newest)
+	step, center := v.requestedSection()
+	if step == 0 || step >= t.axis.slot {
+		return
+	}
+
+	t.axis = journalZoom{step, zoomedSteps}.axis(center, newest)
+	link := func(id, text string, step, shift time.Duration) {
+		query := url.Values{}
+		if selected != nil && !selected.Newest {
+			query = selected.query()
 		}
-		if current || p.length < newest.Sub(oldest) {
-			path := timelinePath(url.Values{"point": {v.query("point")}, "until": {end}}, "period", p.Name)
-			t.Periods = append(t.Periods, timelineLink{"period-" + p.Name, p.Name, path, current})
-		}
+		t.Links = append(t.Links, timelineLink{id, text, t.address(query, step, t.axis.middle().Add(shift))})
 	}
 
-	if length == 0 {
-		return axisOf(oldest, newest)
+	if oldest.Before(t.axis.from) {
+		link("earlier", "‹ Earlier", step, -step*zoomedSteps)
 	}
-
-	until := newest
-	if seconds, err := strconv.ParseInt(end, 10, 64); err == nil {
-		until = time.Unix(min(max(seconds, oldest.Unix()), newest.Unix()), 0)
+	if !newest.Before(t.axis.to) {
+		link("later", "Later ›", step, step*zoomedSteps)
 	}
-	if selected != nil && !axisOf(until.Add(-length), until).contains(selected.Time) {
-		until = selected.Time.Add(min(length/2, newest.Sub(selected.Time)))
-	}
-
-	axis := axisOf(until.Add(-length), until)
-	t.section = url.Values{"period": {name}, "until": {fmt.Sprint(until.Unix())}}
-	if oldest.Before(axis.from) {
-		t.addMove("earlier", "‹ Earlier", timelinePath(t.section, "until", fmt.Sprint(until.Add(-length).Unix())))
-	}
-	if !axis.contains(newest) {
-		t.addMove("later", "Later ›", timelinePath(t.section, "until", fmt.Sprint(until.Add(length).Unix())))
-	}
-	return axis
+	link("whole", "Whole history", 0, 0)
 }
 
-// requestedSection returns the parameters period and until. Addresses of release 0.4.0 have the
-// number of a later point instead.
-func (v *visit) requestedSection(points []api.Snapshot) (name, until string) {
-	before, _ := strconv.ParseUint(v.query("before"), 10, 64) // 0 matches no point
-	if i := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Number < before }); i >= 0 {
-		return "Hour", fmt.Sprint(points[i].Time.Unix())
+// requestedSection returns the parameters step and around, or zeroes. The links of release 0.7.0
+// have an index of journalZooms instead of the step.
+func (v *visit) requestedSection() (step time.Duration, center time.Time) {
+	if zoom, err := strconv.Atoi(v.query("zoom")); err == nil {
+		step = journalZooms[min(max(zoom, 0), len(journalZooms)-1)].step
 	}
-	return cmp.Or(v.query("period"), "All"), v.query("until")
+	if seconds, err := strconv.ParseUint(v.query("step"), 10, 32); err == nil {
+		step = time.Duration(seconds) * time.Second
+	}
+	if seconds, err := strconv.ParseUint(v.query("around"), 10, 32); err == nil {
+		center = time.Unix(int64(seconds), 0)
+	}
+	return step, center
 }
 
-func (t *timeline) addMove(id, text, path string) {
-	t.Moves = append(t.Moves, timelineLink{ID: id, Text: text, Path: path})
-}
-
-// fillGaps reads the points that a sample leaves out wherever a slot would wrongly appear empty,
-// and around the selected point. The sample is spread evenly by count, so it lacks most of the old
-// points, which retention has thinned out.
-func (s *Site) fillGaps(ctx context.Context, groupID string, sample []api.Snapshot, axis timeAxis, selected *api.Snapshot) (out []api.Snapshot, err error) {
+// fillGaps reads the points that a sample leaves out wherever a slot would wrongly appear empty.
+// The sample is spread evenly by count, so it lacks most of the old points, which retention has
+// thinned out.
+func (s *Site) fillGaps(ctx context.Context, groupID string, sample []api.Snapshot, axis timeAxis) ([]api.Snapshot, error) {
+	var found []api.Snapshot
 	before := sample[0].Number
 	for i, older := range sample[1:] {
 		newer := sample[i]
-		hidesSlot := newer.Time.Truncate(axis.slot).Sub(older.Time.Truncate(axis.slot)) > axis.slot && newer.Time.After(axis.from) && older.Time.Before(axis.to)
-		if !hidesSlot && (selected == nil || selected.Number > newer.Number || selected.Number < older.Number) {
+		skipsSlot := newer.Time.Truncate(axis.slot).Sub(older.Time.Truncate(axis.slot)) > axis.slot
+		onAxis := newer.Time.After(axis.from) && older.Time.Before(axis.to)
+		if !skipsSlot || !onAxis {
 			continue
 		}
-		for before = min(before, newer.Number); before > older.Number; before = out[len(out)-1].Number {
+
+		for before = min(before, newer.Number); before > older.Number; before = found[len(found)-1].Number {
 			list, more, err := s.opt.Source.SnapshotsBefore(ctx, groupID, before, gapPage)
-			if out = append(out, list...); err != nil || !more || len(list) == 0 {
-				return out, err
+			found = append(found, list...)
+			if err != nil || !more || len(list) == 0 {
+				return found, err
 			}
 		}
 	}
 
-	return out, nil
+	return found, nil
 }
 
-// draw sets the axis and the bars. The points are sorted newest first.
-func (t *timeline) draw(axis timeAxis, points []api.Snapshot, marks []landmark, selected *api.Snapshot) {
-	t.From, t.To, t.Ticks, t.Width = axis.from, axis.to, axis.ticks(), axis.percent(axis.from.Add(axis.slot))
+// slot is what is known about one step of the axis.
+type slot struct {
+	points    []api.Snapshot // the stored ones, newest first
+	activity  api.JournalStep
+	inJournal bool
+}
 
-	for _, p := range slices.Backward(points) {
-		if !axis.contains(p.Time) {
+// slotsOf distributes points, which are sorted newest first, over the axis.
+func (t *timeline) slotsOf(points []api.Snapshot) []slot {
+	slots := make([]slot, t.axis.index(t.axis.to))
+	for _, p := range points {
+		if t.axis.contains(p.Time) {
+			s := &slots[t.axis.index(p.Time)]
+			s.points = append(s.points, p)
+		}
+	}
+	return slots
+}
+
+// readJournal adds the journal's activity to the slots that it reaches.
+func (v *visit) readJournal(ctx context.Context, g api.Group, axis timeAxis, slots []slot) error {
+	steps, err := v.site.opt.Source.JournalActivity(ctx, g.ID, axis.from, axis.slot, len(slots))
+	if err != nil {
+		return err
+	}
+
+	for i, step := range steps[:min(len(steps), len(slots))] {
+		slots[i].activity = step
+		slots[i].inJournal = axis.start(i + 1).After(g.Kept.JournalSince)
+	}
+	return nil
+}
+
+// sentOnly returns the size of the largest stored point, if the journal has no figures for the slot.
+func (s slot) sentOnly() (bytes uint64, ok bool) {
+	if len(s.points) == 0 || changedIn(s.activity)+s.activity.Changed[classes.Zero] > 0 {
+		return 0, false
+	}
+	return slices.MaxFunc(s.points, func(a, b api.Snapshot) int { return cmp.Compare(a.PackBytes, b.PackBytes) }).PackBytes, true
+}
+
+// draw sets a bar for each slot.
+func (t *timeline) draw(slots []slot, marks []landmark, selected *pointChoice) {
+	t.journalChart = emptyChart(t.axis)
+	for _, s := range slots {
+		sent, _ := s.sentOnly()
+		t.Largest = max(t.Largest, changedIn(s.activity), sent)
+	}
+
+	for i, s := range slots {
+		s.activity.Covered = s.activity.Covered || !t.HasJournal // without a journal, nothing is shaded
+		bar := t.addBar(t.axis, i, s.activity)
+		bar.Selected = selected != nil && t.axis.contains(selected.At) && t.axis.index(selected.At) == i
+
+		if sent, ok := s.sentOnly(); ok {
+			height := t.heightOf(sent)
+			bar.Parts = []journalPart{{"stored", journalHeight - height, height}}
+			bar.Label += ". Stored point: " + humanize.IBytes(sent)
+			t.HasStored = true
+		}
+
+		if slices.ContainsFunc(s.points, func(p api.Snapshot) bool { return p.Lost || p.Stalled || p.Damaged || p.Suspect }) {
+			bar.Trouble = true
+			bar.Label += ". Damaged or suspect"
+			t.HasTrouble = true
+		}
+	}
+
+	for _, mark := range marks {
+		if !t.axis.contains(mark.At) {
 			continue
 		}
-		if x := axis.percent(p.Time.Truncate(axis.slot)); len(t.Bars) == 0 || x > t.Bars[len(t.Bars)-1].X {
-			t.Bars = append(t.Bars, pointBar{X: x})
-		}
 
-		bar := &t.Bars[len(t.Bars)-1]
-		bar.Snapshot, bar.Sent, t.Largest = p, max(bar.Sent, p.PackBytes), max(t.Largest, p.PackBytes)
-		bar.Trouble = bar.Trouble || p.Lost || p.Stalled || p.Damaged || p.Suspect
-		bar.Selected = bar.Selected || selected != nil && samePoint(selected.Point, p.Point)
-
-		for _, l := range marks {
-			if samePoint(l.Point, p.Point) && !slices.ContainsFunc(bar.Marks, func(o landmark) bool { return o.Kind == l.Kind }) {
-				bar.Marks = append(bar.Marks, l)
-			}
+		bar := &t.Bars[t.axis.index(mark.At)]
+		if !slices.ContainsFunc(bar.Marks, func(other landmark) bool { return other.Kind == mark.Kind }) {
+			bar.Marks = append(bar.Marks, mark)
+			bar.Label += ". " + mark.Text
 		}
 	}
-
-	for i, bar := range t.Bars { // on a linear scale, the first copy would flatten all other bars
-		t.Bars[i].Height = math.Round(barHeightMax * max(math.Sqrt(float64(bar.Sent)/float64(max(t.Largest, 1))), 0.1))
-	}
 }
 
-// linkNeighbours adds the links that step through the points, of which several may share a bar.
-func (t *timeline) linkNeighbours(points []api.Snapshot, selected *api.Snapshot) {
-	i := slices.IndexFunc(points, func(p api.Snapshot) bool { return selected != nil && samePoint(p.Point, selected.Point) })
-	if i >= 0 && i+1 < len(points) {
-		t.addMove("previous", "Previous point", t.Link(points[i+1].Point))
-	}
-	if i > 0 {
-		t.addMove("next", "Next point", t.Link(points[i-1].Point))
-	}
-}
+// linkBars makes each bar select its last point, and zoom in if it may have others.
+func (t *timeline) linkBars(slots []slot, sampled bool, now time.Time) {
+	for i, s := range slots {
+		var query url.Values
+		switch end := t.axis.start(i + 1).Add(-1); {
+		case s.inJournal && end.After(now):
+			query = pointQuery("", now)
+		case s.inJournal:
+			query = pointQuery("", end)
+		case len(s.points) > 0:
+			query = pointQuery(s.points[0].Point.ExactLabel(), s.points[0].Time)
+		default:
+			continue
+		}
 
-// Caption names the part of the history that the axis covers.
-func (t timeline) Caption() string {
-	from, to := t.From, t.To
-	if t.Oldest.After(from) {
-		from = t.Oldest
+		hasOthers := s.inJournal || sampled || len(s.points) > 1
+		if hasOthers && t.axis.slot > time.Second {
+			t.Bars[i].Path = t.address(query, roundStep(t.axis.slot/zoomFactor), t.axis.start(i).Add(t.axis.slot/2))
+			t.Zooms = true
+		} else {
+			t.Bars[i].Path = t.address(query, t.axis.slot, t.axis.middle())
+		}
 	}
-	if t.Newest.Before(to) {
-		to = t.Newest
-	}
-	return momentText(from) + " to " + momentText(to)
-}
-
-// HasTrouble reports whether a bar is red.
-func (t timeline) HasTrouble() bool {
-	return slices.ContainsFunc(t.Bars, func(b pointBar) bool { return b.Trouble })
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"testing"
 	"time"
 
@@ -29,14 +28,14 @@ func TestTimeline(t *testing.T) {
 	}}
 
 	site := newSite(t, f)
-	for _, page := range []string{"/machines/web0", "/groups/g0"} {
-		expectPage(t, site, page+"?period=Hour", "Earlier", ">15:30<", "bar-9950", "landmark drill", "bar-9960", "bar-9980", "landmark alert", "bar-9990",
-			"landmark snapshot", "Snapshot name-100<", "!alert-9970", `!class="trouble"`, "!Later")
+	for _, page := range []string{"/machines/web0/restore", "/groups/g0/restore"} {
+		expectPage(t, site, page+"?step=60", "Earlier", "Whole history", ">15:30<", "landmark drill", "landmark alert", "landmark snapshot",
+			"Stored point", "Snapshot name-100<", "!alert-9970", "!trouble", "!Later", "!Not in the journal")
 	}
 
-	expectPage(t, site, "/machines/web0?point=500&before=510", "point=490", "Previous point", "bar-500", `aria-current="true"`,
-		"https://gw1.example:8480/machines/g0?point=500", "/machines/g0/files?point=500", `value="2023-11-14T23:03:20Z"`, "!Review restore")
-	expectPage(t, site, "/machines/web0?point=3", "Current state", "There is no point")
+	expectPage(t, site, "/machines/web0/restore?point=500", `aria-current="true"`, "Recovery point of 15 Nov 2023 00:03:20 CET",
+		"/machines/g0/files?point=500&amp;time=2023-11-14T23%3A03%3A20Z", `value="2023-11-14T23:03:20Z"`, "https://gw1.example:8480/machines/g0?point=500", "!Review restore")
+	expectPage(t, site, "/machines/web0/restore?point=3", "Select time", "There is no point", "!Browse files")
 }
 
 // longHistory is a Source whose outline is a sample, as that of a cluster is.
@@ -70,35 +69,30 @@ func TestTimelineOfAMonth(t *testing.T) {
 		}
 	}
 
-	for _, period := range periods {
-		for _, selected := range []*api.Snapshot{nil, &h.points[5000], &h.points[len(h.points)-5]} {
-			h.read = 0
-			v := &visit{
-				site:   &Site{opt: Options{Source: h}},
-				http:   httptest.NewRequest(http.MethodGet, "/?period="+period.Name, nil),
-				memory: map[string]cachedResult{},
-			}
+	for _, query := range []string{"", "step=1800", fmt.Sprint("step=3600&around=", h.points[len(h.points)-5].Time.Unix())} {
+		h.read = 0
+		v := &visit{
+			site:   &Site{opt: Options{Source: h}},
+			http:   httptest.NewRequest(http.MethodGet, "/?"+query, nil),
+			memory: map[string]cachedResult{},
+		}
 
-			line := v.timeline(t.Context(), api.Group{}, selected)
-			slot := time.Duration(float64(line.To.Sub(line.From)) * line.Width / 100).Round(time.Second)
-			slots, damaged := map[time.Duration]bool{}, false
-			for _, p := range h.points {
-				if !p.Time.Before(line.From) && p.Time.Before(line.To) {
-					slots[p.Time.Sub(line.From)/slot], damaged = true, damaged || p.Damaged
-				}
+		line := v.timeline(t.Context(), api.Group{}, nil)
+		occupied, damaged := map[int]bool{}, false
+		for _, p := range h.points {
+			if line.axis.contains(p.Time) {
+				occupied[line.axis.index(p.Time)] = true
+				damaged = damaged || p.Damaged
 			}
+		}
 
-			if len(line.Bars) != len(slots) || len(slots) > slotsMax || h.read > 3*gapPage || line.HasTrouble() != damaged {
-				t.Errorf("%s: %d bars for %d slots with points, after reading %d points; red: %v", period.Name, len(line.Bars), len(slots), h.read, line.HasTrouble())
+		for i, bar := range line.Bars {
+			if (bar.Path != "") != occupied[i] {
+				t.Errorf("%q: bar %d leads to %q, but has points: %v", query, i, bar.Path, occupied[i])
 			}
-			if selected == nil {
-				continue
-			}
-
-			next := line.Moves[len(line.Moves)-1].Path
-			if !slices.ContainsFunc(line.Bars, func(b pointBar) bool { return b.Selected }) || next != line.Link(api.Point{End: selected.Number + 1}) {
-				t.Errorf("%s: point %d is not marked, or is not followed by %s", period.Name, selected.Number, next)
-			}
+		}
+		if len(occupied) == 0 || h.read > 3*gapPage || line.HasTrouble != damaged {
+			t.Errorf("%q: %d slots with points, after reading %d points; red: %v", query, len(occupied), h.read, line.HasTrouble)
 		}
 	}
 }

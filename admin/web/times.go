@@ -46,18 +46,34 @@ func dateText(t time.Time) string {
 	return t.Format("2 Jan 2006 15:04 MST")
 }
 
-// serveTime converts the text of a time field to RFC 3339 for assets/forms.js. It accepts the same
-// forms as the commands.
-func serveTime(w http.ResponseWriter, r *http.Request) {
-	text := r.URL.Query().Get("text")
-	t, err := pointtime.Parse(text, time.Now())
+// parseTime reads the text of a time field. It accepts the same forms as the commands.
+func parseTime(text string, now time.Time) (time.Time, error) {
+	t, err := pointtime.Parse(text, now.Local())
 	if errors.Is(err, pointtime.ErrNoTime) {
-		err = notATime(text)
+		return t, notATime(text)
 	}
+	return t, err
+}
 
+// isTime reports whether a text has the form of a time, although that time may be invalid.
+func isTime(text string) bool {
+	_, err := pointtime.Parse(text, time.Now())
+	return !errors.Is(err, pointtime.ErrNoTime)
+}
+
+// serveTime converts the text of a time field to RFC 3339 for assets/forms.js. With the parameter
+// or_name, the answer to a text of another form is "".
+func serveTime(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 
+	text := r.URL.Query().Get("text")
+	if r.URL.Query().Has("or_name") && !isTime(text) {
+		_ = json.NewEncoder(w).Encode("") // the client may have disconnected
+		return
+	}
+
+	t, err := parseTime(text, time.Now())
 	if err != nil {
 		p := api.ProblemOf(err)
 		w.WriteHeader(p.Status)

@@ -45,6 +45,7 @@ func (s *Site) volumePage() *page {
 // volumeFrame is what the frame of a volume's page shows.
 type volumeFrame struct {
 	api.Volume
+	GroupRef  string // identifies its group in a path
 	Steps     attachView
 	Offer     diskOffer
 	Packaging api.Packaging
@@ -67,11 +68,12 @@ func openVolume(ctx context.Context, v *visit) error {
 	v.title = x.Name
 	g := groupOfVolume(v, x)
 	f := volumeFrame{
-		Volume: x,
-		Steps:  attachViewOf(ctx, v, x.Name),
-		Offer:  diskOfferOf(ctx, v),
-		Copied: isCopied(g.Group),
-		Away:   g.Elsewhere != nil,
+		Volume:   x,
+		GroupRef: groupRef(g.Group),
+		Steps:    attachViewOf(ctx, v, x.Name),
+		Offer:    diskOfferOf(ctx, v),
+		Copied:   isCopied(g.Group),
+		Away:     g.Elsewhere != nil,
 	}
 
 	f.Packaging, _ = v.site.opt.Source.Packaging(ctx, x.Name) // a role without packaging shows no choice

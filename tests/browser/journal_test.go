@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,12 +16,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The chart of the journal leads from the day to the second before an encryption, whose point is
-// then assembled.
+// The chart of the journal leads to the second before an encryption, whose point is then assembled
+// and cloned.
 //
 //weir:extra
 func TestFindTheMoment(t *testing.T) {
-	need(t)
+	need(t, "qemu-img")
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 
@@ -59,6 +61,11 @@ func TestFindTheMoment(t *testing.T) {
 	weir("snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h")
 	write(64, 1000)
 	good := write(64, 8)
+	image := filepath.Join(t.TempDir(), "good")
+	if err := os.WriteFile(image, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
 	write(1024, 4096)
 	write(32, 8)
 	write(32, 8)
@@ -71,5 +78,9 @@ func TestFindTheMoment(t *testing.T) {
 		"base":  "http://" + d.Addresses.Admin,
 		"setup": setupURL(t, d),
 		"good":  good.Unix(),
+		"image": image,
+		"nbd":   d.Addresses.NBD,
+		"weir":  weirBinary,
+		"data":  d.Data,
 	}, nil)
 }

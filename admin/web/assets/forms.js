@@ -5,6 +5,10 @@
 //
 // data-job runs a long call as a job and shows its progress. data-cancel adds a button that cancels the job.
 //
+// A field with data-as="point" takes the name of a snapshot or a time, which it also puts into the form's field "time". A hidden field
+// with data-point-time has the label of a recovery point, which is assembled from the journal first unless it is stored. A form with
+// data-auto is submitted when the page opens.
+//
 // On success, data-then opens a page, data-done shows a message, and data-into names the dialog element that shows the response field
 // data-field once. An error appears below the field that it names.
 "use strict";
@@ -68,6 +72,28 @@
       const text = field.value.trim();
       field.dataset.instant = text && await call("GET", "/time?" + new URLSearchParams({ text })).catch((e) => { throw wrong(e.message, field); });
     }
+    for (const field of form.querySelectorAll('[data-as="point"]')) {
+      const query = new URLSearchParams({ text: field.value.trim(), or_name: "" });
+      form.elements.time.value = await call("GET", "/time?" + query).catch((e) => { throw wrong(e.message, field); });
+    }
+  }
+
+  // storePoint makes sure that the recovery point of a form is stored, because retention may have left it only in the journal. It
+  // refuses any other point.
+  async function storePoint(form) {
+    const field = form.querySelector("[data-point-time]");
+    if (!field) return;
+    const group = "/api/v1/groups/" + encodeURIComponent(field.dataset.group), time = field.dataset.pointTime;
+    const missing = (e) => { if (e.status !== 404) throw e; };
+    if (field.value && await call("GET", `${group}/snapshots/${field.value}`).catch(missing)) return;
+
+    const job = await call("POST", `${group}/snapshot-at?` + new URLSearchParams({ time }), undefined, true);
+    const cancel = form.appendChild(cancelButton(() => cancelJob(job.id)));
+    const found = await follow(job, progressOf(form)).finally(() => cancel.remove());
+    const label = `${found.point.end}~${found.point.digest.slice(0, 16)}`;
+    const same = field.value.includes("~") ? field.value === label : Date.parse(found.time) === Date.parse(time);
+    if (!same) throw new Error("This recovery point is no longer available, and nothing was changed. Choose another time.");
+    field.value = label;
   }
 
   // queryOf returns the fields of a form that requests a page or a fragment.
@@ -122,7 +148,7 @@
   // fill replaces each "{name}" in a URL with the value of that field of the form, or else of the answer, where it may be nested.
   function fill(address, form, answer) {
     const answered = (name) => name.split(".").reduce((object, key) => object?.[key], answer);
-    return address.replace(/\{([a-z_.]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value ?? answered(name) ?? ""));
+    return address.replace(/\{([a-z_.]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value || (answered(name) ?? "")));
   }
 
   function headers(accept, job) {
@@ -305,6 +331,8 @@
     const place = () => (form.isConnected || form.dataset.job === undefined ? form : (card ??= jobCard(title)));
     try {
       await resolveTimes(form);
+      read(form); // a mistake in a field is reported before a long assembly
+      await storePoint(form);
       const { body, query } = read(form);
       const empty = method === "DELETE" || (Object.keys(body).length === 0 && form.dataset.empty === undefined);
       if (form.dataset.waiting) progressOf(form)({ what: form.dataset.waiting }); // for a slow call that reports no progress
@@ -312,7 +340,7 @@
       let answer = await call(method, fill(address, form) + query, empty ? undefined : body, asJob);
       if (asJob) {
         const { done } = form.dataset, then = form.dataset.then && fill(form.dataset.then, form);
-        if (form.dataset.cancel !== undefined) form.append(cancelButton(answer.id));
+        if (form.dataset.cancel !== undefined) form.append(cancelButton(cancelJob.bind(null, answer.id)));
         answer = await track({ id: answer.id, started: answer.started, page: location.pathname, title, done, then }, place);
       }
       after(form, answer, place());
@@ -327,10 +355,12 @@
     }
   }
 
-  function cancelButton(job) {
+  const cancelJob = (id) => call("DELETE", "/api/v1/jobs/" + id).catch(() => {}); // the job's outcome is shown anyway
+
+  function cancelButton(cancel) {
     const button = Object.assign(document.createElement("button"), { type: "button", className: "quiet", textContent: "Cancel" });
-    button.dataset.cancels = job;
-    button.addEventListener("click", () => call("DELETE", "/api/v1/jobs/" + job).catch(() => {})); // the job's outcome is shown anyway
+    button.dataset.cancels = "";
+    button.addEventListener("click", cancel);
     return button;
   }
 
@@ -339,7 +369,8 @@
     if (form.dataset.then) {
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
       const samePage = to.pathname === location.pathname && to.search === location.search;
-      location.assign(to);
+      if (form.dataset.auto === undefined) location.assign(to);
+      else location.replace(to); // going back must not submit the form again
       if (to.hash && samePage) location.reload(); // changing only the fragment does not reload the page
       return;
     }
@@ -359,18 +390,23 @@
   // show runs a long read-only call (data-show), and puts the HTML response into data-place.
   async function show(form) {
     form.dataset.running = "";
+    const abort = new AbortController();
     try {
-      const report = progressOf(form), place = document.getElementById(form.dataset.place);
+      const place = document.getElementById(form.dataset.place);
       place.replaceChildren(); // an earlier confirmation must not outlast a refused request
-      const { kind, data } = await stream(form.dataset.show + await queryOf(form), report);
+      await storePoint(form);
+      const report = progressOf(form);
+      if (form.dataset.cancel !== undefined) form.append(cancelButton(() => abort.abort()));
+      const { kind, data } = await stream(form.dataset.show + await queryOf(form), report, abort.signal);
       if (kind === "problem") throw new Error(problemText(data));
       place.innerHTML = data;
       place.querySelector("[data-focus]")?.focus();
       form.querySelector(":scope > .outcome")?.remove();
     } catch (e) {
-      refuse(form, e);
+      refuse(form, abort.signal.aborted ? new Error("The operation was canceled.") : e);
     } finally {
       delete form.dataset.running;
+      form.querySelector("[data-cancels]")?.remove();
     }
   }
 
@@ -385,8 +421,8 @@
     }
   }
 
-  async function stream(address, onProgress) {
-    const answer = await request(address, { headers: headers("text/event-stream") });
+  async function stream(address, onProgress, signal) {
+    const answer = await request(address, { headers: headers("text/event-stream"), signal });
     if (!answer.ok) throw new Error("The request was refused: " + answer.status + " " + answer.statusText);
     for await (const e of eventsOf(answer)) {
       if (e.kind === "progress") onProgress(e.data);
@@ -421,4 +457,15 @@
     else if (form.dataset.show) show(form);
     else navigate(form);
   });
+
+  // The button of a listed file searches for its versions.
+  document.addEventListener("click", ({ target }) => {
+    if (target.dataset.versions === undefined) return;
+    const field = document.getElementById("find-path");
+    field.value = target.dataset.versions;
+    field.focus();
+    field.form.requestSubmit();
+  });
+
+  document.querySelector("form[data-auto]")?.requestSubmit();
 })();

@@ -6,11 +6,14 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/raftstore/clone"
 )
 
 var dnsName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
@@ -19,6 +22,10 @@ var dnsName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
 func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error) {
 	if in.Address != "" && net.ParseIP(in.Address) == nil && !dnsName.MatchString(in.Address) {
 		return api.AttachSteps{}, api.At("address", fmt.Errorf("%w: %q is not a host name or an IP address", api.ErrInvalid, in.Address))
+	}
+
+	if strings.Contains(in.Volume, "@") {
+		return s.cloneSteps(ctx, in, reachedAt)
 	}
 
 	_, v, err := s.groups.Volume(in.Volume)
@@ -31,23 +38,53 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 		return api.AttachSteps{}, err
 	}
 
+	at := s.addressesForHosts(in.Address, rules, reachedAt)
+	volume := api.Volume{BlockSize: v.BlockSize(), Attach: targetname.Attach(at, v.Name(), v.ID().UUID)}
+	if v.Image() == "" && v.DataFrom(0, v.Size()) == v.Size() {
+		return hostconfig.AttachEmptyVolume(v.Name(), volume, rules), nil
+	}
+	return hostconfig.AttachVolume(v.Name(), volume, rules), nil
+}
+
+// cloneSteps returns the steps for the export VOLUME@CLONE, at a gateway or a node.
+func (s *Servers) cloneSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error) {
+	export := in.Volume
+	devices := s.clones.CloneDevices()
+	i := slices.IndexFunc(devices, func(d *clone.Device) bool { return d.Name() == export })
+	if i < 0 {
+		return api.AttachSteps{}, fmt.Errorf("%w: clone %q", api.ErrNotFound, export)
+	}
+
+	spec := devices[i].Spec()
+	rules, err := s.Access(ctx, spec.Name)
+	if err != nil {
+		return api.AttachSteps{}, err
+	}
+
+	at := s.addressesForHosts(in.Address, rules, reachedAt)
+	volume := api.Volume{BlockSize: spec.BlockSize, Attach: targetname.Attach(at, spec.Name, spec.ID.UUID)}
+	suffix := targetname.PointInTarget(strings.TrimPrefix(export, spec.Name+"@"))
+	if s.clones.ReadOnly(export) {
+		return hostconfig.AttachPoint(export, suffix, volume, rules), nil
+	}
+	return hostconfig.AttachWritableClone(export, suffix, volume, rules), nil
+}
+
+// addressesForHosts returns the addresses of the listeners as hosts reach them. requested is the
+// user's choice, or "".
+func (s *Servers) addressesForHosts(requested string, rules api.Access, reachedAt string) api.Addresses {
 	listening := s.proc.Addresses()
-	host := in.Address
+	host := requested
 	if host == "" {
 		own, _ := net.InterfaceAddrs() // without them, the caller's address is used
 		host = addressFor(rules.Hosts, own, reachedAt)
 	}
 
 	at := targetname.ForHosts(listening, host)
-	if in.Address == "" && at.NBDScheme() == "nbds" { // the certificate has the host name
+	if requested == "" && at.NBDScheme() == "nbds" { // the certificate has the host name
 		at.NBD = listening.NBD
 	}
-
-	volume := api.Volume{BlockSize: v.BlockSize(), Attach: targetname.Attach(at, v.Name(), v.ID().UUID)}
-	if v.Image() == "" && v.DataFrom(0, v.Size()) == v.Size() {
-		return hostconfig.AttachEmptyVolume(v.Name(), volume, rules), nil
-	}
-	return hostconfig.AttachVolume(v.Name(), volume, rules), nil
+	return at
 }
 
 // addressFor returns the address at which the allowed hosts most likely reach this computer: its

@@ -43,6 +43,11 @@ await scenario(async () => {
     await sees(page, "label.check:visible", /gw1\/main volumes (db and files|files and db)/);
     await accessible(page, "failover");
     await page.getByRole("region", { name: "Serve the volumes of gw1" }).getByLabel("to confirm").fill("gw1");
+    const point = page.getByRole("textbox", { name: "Recovery point" });
+    await point.fill("1 Jan 2001 14:00");
+    await press("Fail over and serve");
+    await sees(page, ".outcome.bad", /no point is as old as 2001/i);
+    await point.fill("");
     await press("Fail over and serve");
     await sees(page, "main", "Attach volume db");
   });
@@ -100,7 +105,7 @@ await scenario(async () => {
 
   await step("they have the write and the new secret", page, async () => {
     await follow("Show the progress");
-    await sees(page, ".course", /Committed\s*point/);
+    await sees(page, ".course", /Committed.*the newest point/s);
     await ask("wait for the volumes at home");
     const { attach } = await page.evaluate(() => fetch("/api/v1/volumes/db").then((r) => r.json()));
     await io(attach.iscsi, secret, "read -P 9 0 64k");

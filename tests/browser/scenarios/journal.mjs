@@ -1,32 +1,45 @@
-// The chart of the journal is zoomed to a second, and the point of that second is assembled.
-import { scenario, firstLogin, open, step, sees, accessible, facts } from "./lib.mjs";
+// The chart of the restore page is zoomed to a second, whose point is assembled and cloned.
+import { scenario, firstLogin, open, step, sees, accessible, run, facts } from "./lib.mjs";
 
 await scenario(async () => {
-  const page = await open();
-  const bar = (seconds) => page.locator("#second-" + (facts.good - facts.good % seconds));
+  const page = await open({ viewport: { width: 1366, height: 768 } });
 
-  await step("the day shows the changes", page, async () => {
+  await step("the chart spans the history", page, async () => {
     await firstLogin(page);
-    await page.goto("/groups/main");
-    await sees(page, "#journal-chart", /Large changes.*Select a bar to zoom in/s);
-    await accessible(page, "journal");
+    await page.goto("/volumes/v");
+    await page.getByRole("link", { name: "Restore" }).first().click();
+    await sees(page, "#timeline", /Select a bar.*Large changes/s);
+    await accessible(page, "restore");
   });
 
-  await step("two clicks lead to the seconds, and one picks the second", page, async () => {
-    await bar(900).click();
-    await page.waitForURL(/zoom=1/);
-    await bar(15).click();
-    await page.waitForURL(/zoom=2/);
-    await bar(1).click();
-    await sees(page, "#journal-picked", /Assembling it takes about .* The nearest stored point is/);
-    await accessible(page, "journal-picked");
+  await step("the bars lead to the second", page, async () => {
+    for (let step = Infinity; step > 1;) {
+      const starts = await page.locator("#timeline a[id^=second-]").evaluateAll((bars) => bars.map((bar) => Number(bar.id.slice(7))));
+      step = starts[1] - starts[0];
+      const before = page.url();
+      await page.locator("#second-" + starts.findLast((start) => start <= facts.good)).click();
+      await page.waitForURL((url) => url.href !== before);
+      await sees(page, "#timeline", "Select a bar");
+    }
+    await sees(page, "#selected", /It is in the journal.*takes about/s);
+    await accessible(page, "restore-picked");
   });
 
-  await step("the point is assembled", page, async () => {
-    await page.getByRole("button", { name: "Assemble point" }).click();
-    await sees(page, "#journal-picked", /The last recovery point up to .* the requested time/);
-    await page.locator("#picked-point").click();
-    await sees(page, "#h-revert", "Revert to this point");
+  await step("a clone of that second has the good data", page, async () => {
+    await page.getByLabel("Hosts may write").check();
+    await page.getByRole("button", { name: "Create clone" }).click();
+    await sees(page, "#attach", "Attach v@clone-1");
+    await accessible(page, "clone");
+    const { out } = await run("qemu-img", "compare", "-f", "raw", "-F", "raw", facts.image, `nbd://${facts.nbd}/v@clone-1`).done;
+    if (!out.includes("identical")) throw new Error(out);
+  });
+
+  await step("the page has the steps of the command", page, async () => {
+    const { out } = await run(facts.weir, "volume", "attach", "v@clone-1", "--json", "--data", facts.data).done;
+    const printed = JSON.parse(out).steps.flatMap((recipe) => [recipe.lines, recipe.mount, recipe.detach]).filter((lines) => lines?.length);
+    const shown = await page.locator("#attach pre").allTextContents();
+    const text = (blocks) => blocks.toSorted().join("\n\n");
+    if (!printed.length || text(shown) !== text(printed.map((lines) => lines.join("\n")))) throw new Error(`the page has ${text(shown)}\nthe command prints ${out}`);
   });
 
   await step("the form of the rule sets the journal", page, async () => {

@@ -40,12 +40,16 @@ await scenario(async () => {
     await link(page, "Machines").click();
     await page.locator("#machines").getByRole("link", { name: "web", exact: true }).click();
   };
+  const toRestore = async (page) => {
+    await toMachine(page);
+    await link(page, "Restore").click();
+  };
   const snapshot = async (name) => {
     await toMachine(gateway);
     await gateway.getByText("Create a snapshot").click();
     await gateway.getByLabel("Snapshot name").fill(name);
     await press(gateway, "Create snapshot");
-    await sees(gateway, ".landmarks", `Snapshot ${name}`);
+    await sees(gateway, "#snapshot .outcome", "is committed");
   };
 
   await step("the VM is protected", gateway, async () => {
@@ -85,7 +89,7 @@ await scenario(async () => {
   });
 
   await step("a point of the timeline is drilled", node, async () => {
-    await toMachine(node);
+    await toRestore(node);
     await link(node, "Snapshot good").click();
     await press(node, "Run drill");
     await sees(node, "#latest .cardhead", /Drill.*passed/s);
@@ -93,7 +97,7 @@ await scenario(async () => {
     await sees(node, "#latest", /^(?!.*Its machines).*passed/s);
     await link(node, "Machines").click();
     await sees(node, "#machines tbody tr", /web.*passed/);
-    await toMachine(node);
+    await toRestore(node);
     await link(node, "Passed a drill").click();
     await sees(node, "#selected h2", "Snapshot good");
     await accessible(node, "machine");
@@ -103,12 +107,12 @@ await scenario(async () => {
     const [, shown] = /of (.*) \S+$/.exec(await node.locator("#selected h2").innerText());
     await toMachine(node);
     await sees(node, "#state", /Running.*8.0 MiB/s);
-    await node.getByText("Enter a time").click();
-    await node.getByLabel("Last recovery point up to").fill("noon");
-    await press(node, "Find point");
+    await link(node, "Restore").click();
+    await node.getByLabel("Time", { exact: true }).fill("noon");
+    await press(node, "Select time");
     await sees(node, ".outcome.bad", "is not a time");
-    await node.getByLabel("Last recovery point up to").fill(shown);
-    await press(node, "Find point");
+    await node.getByLabel("Time", { exact: true }).fill(shown);
+    await press(node, "Select time");
     await sees(node, "#selected h2", shown);
     await link(node, "Snapshot good").click();
     await sees(node, "#selected h2", "Snapshot good");
@@ -130,6 +134,7 @@ await scenario(async () => {
 
   await step("the plan is failed over", node, async () => {
     await virsh(facts.home, "destroy", "web");
+    await toMachine(node);
     await link(node, "Fail over this machine").click();
     await node.getByLabel("Fail over although they").check();
     await confirm(node, "shop", "Fail over 1 machine");
@@ -138,7 +143,9 @@ await scenario(async () => {
     await write(facts.standby, 3);
     await toMachine(node);
     await sees(node, "#state", /Failed over.*standby site, on p1/s);
+    await link(node, "Restore").click();
     await link(node, "Restore on dr").waitFor();
+    await toMachine(node);
   });
 
   await step("the plan is failed back", node, async () => {

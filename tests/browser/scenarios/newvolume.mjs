@@ -60,8 +60,8 @@ await scenario(async () => {
     await sees(page, ".outcome", "is created");
     await accessible(page, "written");
     await follow("Restore");
-    await page.locator("#points").getByRole("link", { name: /^manual-/ }).click();
-    await sees(page, "button", "Revert the volume");
+    await page.getByRole("link", { name: /^Snapshot manual-/ }).click();
+    await sees(page, "#selected", /Snapshot manual-.*Revert web/s);
   });
 
   await step("detach the disk, and choose it again", page, async () => {

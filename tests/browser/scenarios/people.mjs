@@ -47,7 +47,7 @@ await scenario(async () => {
     await sees(page, "#points", "by-keyboard");
     await tabTo(page, "by-keyboard");
     await page.keyboard.press("Enter");
-    await sees(page, "h1", "Point by-keyboard");
+    await sees(page, "h1", "Snapshot by-keyboard");
   });
 
   await step("every page that no other scenario looks at is accessible", page, async () => {
@@ -124,7 +124,7 @@ await scenario(async () => {
   const eve = await open();
   await step("a viewer looks and changes nothing", eve, async () => {
     await login(eve, "eve");
-    for (const path of ["/volumes", "/volumes/keys", "/groups/main", "/groups/main/points/by-keyboard", "/settings", "/cluster", "/groups/main/migration"]) {
+    for (const path of ["/volumes", "/volumes/keys", "/groups/main", "/groups/main/restore", "/groups/main/points/by-keyboard", "/settings", "/cluster", "/groups/main/migration"]) {
       await eve.goto(path);
       await eve.locator("h1").waitFor({ state: "attached" });
       if (await eve.locator("form[data-call]").count()) throw new Error(`${path} offers a change to a viewer`);

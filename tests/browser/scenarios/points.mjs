@@ -31,7 +31,6 @@ await scenario(async () => {
     await page.getByLabel("Snapshot name").fill("after");
     await page.getByRole("button", { name: "Create snapshot" }).click();
     await sees(page, "#points", "after");
-    await sees(page, "#timeline", "2 with a name");
     await accessible(page, "points");
   });
 
@@ -50,16 +49,26 @@ await scenario(async () => {
     await accessible(page, "diff");
   });
 
+  await step("the comparison takes a time", page, async () => {
+    await page.getByLabel("From point").fill("after");
+    await page.getByLabel("To point").fill("0 seconds ago");
+    await page.getByRole("button", { name: "Compare" }).click();
+    await sees(page, "#diff-result", "No file differs");
+  });
+
   await step("a point says what it holds", page, async () => {
     await page.locator("#points").getByRole("link", { name: "before" }).click();
-    await sees(page, "h1", "Point before");
+    await sees(page, "h1", "Snapshot before");
     await accessible(page, "point");
   });
 
   await step("browse and download a file", page, async () => {
+    await page.getByRole("link", { name: "Restore" }).click();
+    await sees(page, "#selected h2", "Snapshot before");
+    await accessible(page, "restore");
     await page.getByRole("link", { name: "Browse files" }).click();
     await page.getByRole("link", { name: "home/" }).click();
-    await sees(page, "h1 + section", "report.bin");
+    await sees(page, "#files", "report.bin");
     if (await page.getByText("fresh.txt").count()) throw new Error("the file of later is in the earlier point");
     await accessible(page, "files");
     const download = page.waitForEvent("download");
@@ -69,12 +78,16 @@ await scenario(async () => {
   });
 
   await step("open the point as a clone", page, async () => {
-    await page.getByRole("link", { name: "Point before" }).click();
+    await page.getByRole("link", { name: "Restore" }).click();
+    await page.getByText("Give it a name").click();
     await page.getByLabel("Name of the clone").fill("look");
     await page.getByLabel("Hosts may write").check();
     await page.getByRole("button", { name: "Create clone" }).click();
-    await sees(page, "#clones", "vm1@look");
+    await sees(page, "#attach", "Attach vm1@look");
     await must("nbdinfo", `nbd://${facts.nbd}/vm1@look`);
+    await accessible(page, "clone");
+    await page.getByRole("link", { name: "Group main" }).click();
+    await sees(page, "#clones", "vm1@look");
     await accessible(page, "clones");
   });
 
@@ -95,7 +108,7 @@ await scenario(async () => {
     await page.getByLabel("Type before to confirm").fill("before");
     await page.getByRole("button", { name: "Delete point" }).click();
     await page.waitForURL("**/groups/main");
-    await sees(page, "#timeline", "1 with a name");
+    await sees(page, "#points", /^(?!.*before).*after/s);
   });
 
   await step("give another name to a point", page, async () => {
@@ -103,10 +116,12 @@ await scenario(async () => {
     await page.getByLabel("Name", { exact: true }).fill("kept");
     await page.getByRole("button", { name: "Rename" }).click();
     await page.waitForURL("**/points/kept");
-    await sees(page, "h1", "Point kept");
+    await sees(page, "h1", "Snapshot kept");
   });
 
   await step("revert to a point", page, async () => {
+    await page.getByRole("link", { name: "Restore" }).click();
+    await page.getByText("Revert vm1").click();
     await page.getByLabel("Type revert to confirm").fill("revert");
     await page.getByRole("button", { name: "Revert the volume" }).click();
     await sees(page, ".outcome", "Reverted.");

@@ -1,0 +1,95 @@
+package web
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// restorePage lets the user choose a time, and then get files, attach a clone or revert.
+func (s *Site) restorePage() *page {
+	return &page{
+		path:     "/groups/{group}/restore",
+		file:     "restore.html",
+		nav:      "points",
+		role:     RoleViewer,
+		redirect: toMachineRestore,
+		open:     openRestore,
+		parts:    restoreParts,
+	}
+}
+
+// machineRestorePage is restorePage for a machine.
+func (s *Site) machineRestorePage() *page {
+	return &page{
+		path:  "/machines/{machine}/restore",
+		file:  "restore.html",
+		nav:   "machines",
+		role:  RoleViewer,
+		open:  openRestore,
+		parts: restoreParts,
+	}
+}
+
+// restoreView is the frame of the restore page. Its forms keep the point that was chosen when the
+// page was opened.
+type restoreView struct {
+	restoreTarget
+	Gateway    gatewayLink // the gateway that can revert or restore
+	Revertible bool        // at this daemon
+}
+
+// toMachineRestore leads from the restore page of a machine's group to that of the machine.
+func toMachineRestore(v *visit) string {
+	g, err := v.group()
+	if err != nil || (g.Protection == nil && g.RoundSeconds == 0) {
+		return ""
+	}
+	if _, err := v.site.opt.Source.MachineStatus(g.ID); err != nil {
+		return ""
+	}
+	return "/machines/" + g.ID + "/restore?" + v.http.URL.RawQuery
+}
+
+// toRestore leads from the page of a machine or group to its restore page, if the address selects a
+// point or a period. The links of releases up to 0.7.0 do that.
+func toRestore(v *visit) string {
+	selects := slices.ContainsFunc([]string{"point", "time", "zoom", "period", "before"}, v.http.URL.Query().Has)
+	if !selects {
+		return ""
+	}
+	return v.http.URL.EscapedPath() + "/restore?" + v.http.URL.RawQuery
+}
+
+func openRestore(ctx context.Context, v *visit) error {
+	target, err := v.restoreTarget(ctx)
+	if err != nil {
+		return err
+	}
+
+	view := restoreView{restoreTarget: target}
+	g := target.Group
+	view.Revertible = g.ID != "" && !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
+
+	switch {
+	case target.Machine != nil:
+		view.Gateway = target.Machine.Gateway
+	case g.Gateway != nil:
+		list, _ := v.site.opt.Source.MachineList() // without it, the page only names the gateway
+		view.Gateway = v.gatewayLink(list, g.Gateway.Name)
+	}
+
+	v.title = "Restore " + target.subject()
+	v.model = view
+	return nil
+}
+
+func restoreParts(ctx context.Context, v *visit) ([]part, error) {
+	target := v.model.(restoreView).restoreTarget
+	g, err := v.status.Group(target.Ref)
+	if err != nil { // the points outlast the group
+		g = api.Group{ID: target.Ref}
+	}
+	return []part{{"timeline", "timeline", v.timeline(ctx, g, target.Point)}}, nil
+}
