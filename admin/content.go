@@ -44,6 +44,10 @@ type PointFiles interface {
 	// the name of the archive's top entry, when it has found the path. The point is pinned
 	// meanwhile.
 	PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error
+	// FindFile searches the stored points and the journal for the versions of a path. It returns
+	// api.ErrNotFound if no stored point has the path. Of the points that it assembles, only the
+	// found one remains, and none if ctx ends first.
+	FindFile(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error)
 }
 
 // FileContent is the content of a file at a recovery point. It is not safe for concurrent use.
@@ -93,6 +97,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
 			return sendArchive(ctx, w, b.PointFiles, in, log)
+		}),
+		progressRoute(calls.FindFile, func(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error) {
+			return b.PointFiles.FindFile(ctx, in, report)
 		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
 			return b.Places.FilePlace(ctx, in.Volume, in.Path)

@@ -52,6 +52,10 @@ func (f *fake) PointArchive(_ context.Context, in calls.ReadPointArchiveIn, begi
 	return err
 }
 
+func (f *fake) FindFile(_ context.Context, in calls.FindFileIn, _ func(api.Progress)) (api.FileSearch, error) {
+	return api.FileSearch{Volume: in.Volume, Path: in.Path, Versions: []api.FileVersion{}, Notes: []string{}}, nil
+}
+
 func (f *fake) SnapshotAt(_ context.Context, group string, t time.Time, _ bool) (api.Snapshot, error) {
 	return api.Snapshot{Group: group, Time: t, KeptBy: "rule"}, nil
 }

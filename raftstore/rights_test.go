@@ -194,6 +194,7 @@ func (e *estate) requests() map[string]any {
 
 		"Journal/FindInJournal":   &rpc.JournalRequest{Group: group},
 		"Journal/AssemblePoint":   &rpc.JournalRequest{Group: group},
+		"Journal/EndSearch":       &rpc.JournalRequest{Group: group},
 		"Journal/TrimJournal":     &rpc.TrimJournalRequest{Group: group},
 		"Journal/JournalActivity": &rpc.JournalActivityRequest{Group: group},
 	}

@@ -31,6 +31,12 @@ var (
 		Role:    Operator,
 	})
 
+	FindFile = declare[FindFileIn, api.FileSearch]("findFile", "POST /groups/{group}/file-search", Spec{
+		Summary: "List the versions of a path in the stored points, and find the last second before its last deletion, truncation or change",
+		Role:    Operator,
+		Long:    true,
+	})
+
 	PlaceFile = declare[PlaceFileIn, api.FilePlace]("placeFile", "GET /volumes/{volume}/file", Spec{
 		Summary: "Show where a file is stored on a volume, or on VOLUME@POINT",
 		Role:    Operator,
@@ -84,6 +90,13 @@ type ReadPointArchiveIn struct {
 	Volume        string `query:"volume" doc:"volume of the group; may be left out when there is one"`
 	Path          string `query:"path" doc:"from the root of its file system; the root when absent"`
 	IgnoreJournal bool   `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+}
+
+// FindFileIn is the input of FindFile.
+type FindFileIn struct {
+	Group  string `path:"group"`
+	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
+	Path   string `query:"path" required:"true" doc:"of a file or directory, as for listPointFiles"`
 }
 
 // PlaceFileIn is the input of PlaceFile.

@@ -55,6 +55,17 @@ func (f *Files) resolve(p string) (*mount, string) {
 	return nil, ""
 }
 
+// Absolute returns p with its first slash, which follows the label if p starts with one.
+func (f *Files) Absolute(p string) string {
+	for _, s := range f.locations {
+		label := cmp.Or(s.label, wholeVolume) + ":"
+		if rest, ok := strings.CutPrefix(p, label); ok {
+			return label + "/" + strings.TrimPrefix(rest, "/")
+		}
+	}
+	return "/" + strings.TrimPrefix(p, "/")
+}
+
 // locate returns the file at path p, without its inode, or nil. A path that starts with a label is
 // not affected by mounts.
 func (f *Files) locate(p string) (*FileAt, error) {

@@ -105,6 +105,7 @@ var Methods = map[string]Method{
 	"Journal/FindInJournal":   {everybody, mayPreview(theGroup), Never},
 	"Journal/JournalActivity": {everybody, mayPreview(theGroup), Never},
 	"Journal/AssemblePoint":   {everybody, mayPreview(theGroup), WhenChanged},
+	"Journal/EndSearch":       {everybody, mayPreview(theGroup), WhenChanged},
 	"Journal/TrimJournal":     {everybody, owns(theGroup), WhenChanged},
 
 	"Points/AddPin":    {everybody, hasOwned(thePin), AtLeader},

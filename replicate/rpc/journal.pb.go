@@ -31,6 +31,7 @@ type JournalRequest struct {
 	Above         uint64                 `protobuf:"varint,3,opt,name=above,proto3" json:"above,omitempty"`            // number of the newest stored point that is not after time; only later points count
 	Exclude       []uint64               `protobuf:"varint,4,rep,packed,name=exclude,proto3" json:"exclude,omitempty"` // in a forwarded FindInJournal: numbers of points that another node knows to be deleted
 	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`          // in a forwarded AssemblePoint: the point to assemble
+	Search        []byte                 `protobuf:"bytes,6,opt,name=search,proto3" json:"search,omitempty"`           // a random ID if the caller needs the point only until it calls EndSearch with that ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +101,57 @@ func (x *JournalRequest) GetNumber() uint64 {
 	return 0
 }
 
+func (x *JournalRequest) GetSearch() []byte {
+	if x != nil {
+		return x.Search
+	}
+	return nil
+}
+
+type EndSearchReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Changed       bool                   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"` // this call has deleted points
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndSearchReply) Reset() {
+	*x = EndSearchReply{}
+	mi := &file_journal_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndSearchReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndSearchReply) ProtoMessage() {}
+
+func (x *EndSearchReply) ProtoReflect() protoreflect.Message {
+	mi := &file_journal_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndSearchReply.ProtoReflect.Descriptor instead.
+func (*EndSearchReply) Descriptor() ([]byte, []int) {
+	return file_journal_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EndSearchReply) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // JournalPoint is a point that a node can assemble.
 type JournalPoint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -114,7 +166,7 @@ type JournalPoint struct {
 
 func (x *JournalPoint) Reset() {
 	*x = JournalPoint{}
-	mi := &file_journal_proto_msgTypes[1]
+	mi := &file_journal_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -126,7 +178,7 @@ func (x *JournalPoint) String() string {
 func (*JournalPoint) ProtoMessage() {}
 
 func (x *JournalPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[1]
+	mi := &file_journal_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -139,7 +191,7 @@ func (x *JournalPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalPoint.ProtoReflect.Descriptor instead.
 func (*JournalPoint) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{1}
+	return file_journal_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *JournalPoint) GetNumber() uint64 {
@@ -190,7 +242,7 @@ type FindInJournalReply struct {
 
 func (x *FindInJournalReply) Reset() {
 	*x = FindInJournalReply{}
-	mi := &file_journal_proto_msgTypes[2]
+	mi := &file_journal_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +254,7 @@ func (x *FindInJournalReply) String() string {
 func (*FindInJournalReply) ProtoMessage() {}
 
 func (x *FindInJournalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[2]
+	mi := &file_journal_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +267,7 @@ func (x *FindInJournalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindInJournalReply.ProtoReflect.Descriptor instead.
 func (*FindInJournalReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{2}
+	return file_journal_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FindInJournalReply) GetPoint() *JournalPoint {
@@ -266,7 +318,7 @@ type Sequel struct {
 
 func (x *Sequel) Reset() {
 	*x = Sequel{}
-	mi := &file_journal_proto_msgTypes[3]
+	mi := &file_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +330,7 @@ func (x *Sequel) String() string {
 func (*Sequel) ProtoMessage() {}
 
 func (x *Sequel) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[3]
+	mi := &file_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +343,7 @@ func (x *Sequel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sequel.ProtoReflect.Descriptor instead.
 func (*Sequel) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{3}
+	return file_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Sequel) GetNumber() uint64 {
@@ -338,7 +390,7 @@ type AssemblePointReply struct {
 
 func (x *AssemblePointReply) Reset() {
 	*x = AssemblePointReply{}
-	mi := &file_journal_proto_msgTypes[4]
+	mi := &file_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -350,7 +402,7 @@ func (x *AssemblePointReply) String() string {
 func (*AssemblePointReply) ProtoMessage() {}
 
 func (x *AssemblePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[4]
+	mi := &file_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -363,7 +415,7 @@ func (x *AssemblePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssemblePointReply.ProtoReflect.Descriptor instead.
 func (*AssemblePointReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{4}
+	return file_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AssemblePointReply) GetPoint() *JournalPoint {
@@ -434,7 +486,7 @@ type JournalActivityRequest struct {
 
 func (x *JournalActivityRequest) Reset() {
 	*x = JournalActivityRequest{}
-	mi := &file_journal_proto_msgTypes[5]
+	mi := &file_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -446,7 +498,7 @@ func (x *JournalActivityRequest) String() string {
 func (*JournalActivityRequest) ProtoMessage() {}
 
 func (x *JournalActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[5]
+	mi := &file_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -459,7 +511,7 @@ func (x *JournalActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActivityRequest.ProtoReflect.Descriptor instead.
 func (*JournalActivityRequest) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{5}
+	return file_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JournalActivityRequest) GetGroup() []byte {
@@ -499,7 +551,7 @@ type JournalActivityReply struct {
 
 func (x *JournalActivityReply) Reset() {
 	*x = JournalActivityReply{}
-	mi := &file_journal_proto_msgTypes[6]
+	mi := &file_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +563,7 @@ func (x *JournalActivityReply) String() string {
 func (*JournalActivityReply) ProtoMessage() {}
 
 func (x *JournalActivityReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[6]
+	mi := &file_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +576,7 @@ func (x *JournalActivityReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalActivityReply.ProtoReflect.Descriptor instead.
 func (*JournalActivityReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{6}
+	return file_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JournalActivityReply) GetSteps() []*JournalStep {
@@ -544,7 +596,7 @@ type JournalStep struct {
 
 func (x *JournalStep) Reset() {
 	*x = JournalStep{}
-	mi := &file_journal_proto_msgTypes[7]
+	mi := &file_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +608,7 @@ func (x *JournalStep) String() string {
 func (*JournalStep) ProtoMessage() {}
 
 func (x *JournalStep) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[7]
+	mi := &file_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +621,7 @@ func (x *JournalStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalStep.ProtoReflect.Descriptor instead.
 func (*JournalStep) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{7}
+	return file_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JournalStep) GetClassBytes() []uint64 {
@@ -602,7 +654,7 @@ type TrimJournalRequest struct {
 
 func (x *TrimJournalRequest) Reset() {
 	*x = TrimJournalRequest{}
-	mi := &file_journal_proto_msgTypes[8]
+	mi := &file_journal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +666,7 @@ func (x *TrimJournalRequest) String() string {
 func (*TrimJournalRequest) ProtoMessage() {}
 
 func (x *TrimJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[8]
+	mi := &file_journal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +679,7 @@ func (x *TrimJournalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimJournalRequest.ProtoReflect.Descriptor instead.
 func (*TrimJournalRequest) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{8}
+	return file_journal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TrimJournalRequest) GetGroup() []byte {
@@ -693,7 +745,7 @@ type TrimJournalReply struct {
 
 func (x *TrimJournalReply) Reset() {
 	*x = TrimJournalReply{}
-	mi := &file_journal_proto_msgTypes[9]
+	mi := &file_journal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -705,7 +757,7 @@ func (x *TrimJournalReply) String() string {
 func (*TrimJournalReply) ProtoMessage() {}
 
 func (x *TrimJournalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_journal_proto_msgTypes[9]
+	mi := &file_journal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -718,7 +770,7 @@ func (x *TrimJournalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimJournalReply.ProtoReflect.Descriptor instead.
 func (*TrimJournalReply) Descriptor() ([]byte, []int) {
-	return file_journal_proto_rawDescGZIP(), []int{9}
+	return file_journal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TrimJournalReply) GetFrom() int64 {
@@ -760,13 +812,16 @@ var File_journal_proto protoreflect.FileDescriptor
 
 const file_journal_proto_rawDesc = "" +
 	"\n" +
-	"\rjournal.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x82\x01\n" +
+	"\rjournal.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x9a\x01\n" +
 	"\x0eJournalRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05above\x18\x03 \x01(\x04R\x05above\x12\x18\n" +
 	"\aexclude\x18\x04 \x03(\x04R\aexclude\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\"\xa0\x01\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06search\x18\x06 \x01(\fR\x06search\"*\n" +
+	"\x0eEndSearchReply\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"\xa0\x01\n" +
 	"\fJournalPoint\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12#\n" +
@@ -826,10 +881,11 @@ const file_journal_proto_rawDesc = "" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x1c\n" +
 	"\tprotected\x18\x04 \x01(\bR\tprotected\x12\x18\n" +
-	"\achanged\x18\x05 \x01(\bR\achanged2\xb1\x02\n" +
+	"\achanged\x18\x05 \x01(\bR\achanged2\xf0\x02\n" +
 	"\aJournal\x12E\n" +
 	"\rFindInJournal\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.FindInJournalReply\x12E\n" +
-	"\rAssemblePoint\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.AssemblePointReply\x12Q\n" +
+	"\rAssemblePoint\x12\x17.weir.v1.JournalRequest\x1a\x1b.weir.v1.AssemblePointReply\x12=\n" +
+	"\tEndSearch\x12\x17.weir.v1.JournalRequest\x1a\x17.weir.v1.EndSearchReply\x12Q\n" +
 	"\x0fJournalActivity\x12\x1f.weir.v1.JournalActivityRequest\x1a\x1d.weir.v1.JournalActivityReply\x12E\n" +
 	"\vTrimJournal\x12\x1b.weir.v1.TrimJournalRequest\x1a\x19.weir.v1.TrimJournalReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
@@ -845,36 +901,39 @@ func file_journal_proto_rawDescGZIP() []byte {
 	return file_journal_proto_rawDescData
 }
 
-var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_journal_proto_goTypes = []any{
 	(*JournalRequest)(nil),         // 0: weir.v1.JournalRequest
-	(*JournalPoint)(nil),           // 1: weir.v1.JournalPoint
-	(*FindInJournalReply)(nil),     // 2: weir.v1.FindInJournalReply
-	(*Sequel)(nil),                 // 3: weir.v1.Sequel
-	(*AssemblePointReply)(nil),     // 4: weir.v1.AssemblePointReply
-	(*JournalActivityRequest)(nil), // 5: weir.v1.JournalActivityRequest
-	(*JournalActivityReply)(nil),   // 6: weir.v1.JournalActivityReply
-	(*JournalStep)(nil),            // 7: weir.v1.JournalStep
-	(*TrimJournalRequest)(nil),     // 8: weir.v1.TrimJournalRequest
-	(*TrimJournalReply)(nil),       // 9: weir.v1.TrimJournalReply
-	(*PointInfo)(nil),              // 10: weir.v1.PointInfo
+	(*EndSearchReply)(nil),         // 1: weir.v1.EndSearchReply
+	(*JournalPoint)(nil),           // 2: weir.v1.JournalPoint
+	(*FindInJournalReply)(nil),     // 3: weir.v1.FindInJournalReply
+	(*Sequel)(nil),                 // 4: weir.v1.Sequel
+	(*AssemblePointReply)(nil),     // 5: weir.v1.AssemblePointReply
+	(*JournalActivityRequest)(nil), // 6: weir.v1.JournalActivityRequest
+	(*JournalActivityReply)(nil),   // 7: weir.v1.JournalActivityReply
+	(*JournalStep)(nil),            // 8: weir.v1.JournalStep
+	(*TrimJournalRequest)(nil),     // 9: weir.v1.TrimJournalRequest
+	(*TrimJournalReply)(nil),       // 10: weir.v1.TrimJournalReply
+	(*PointInfo)(nil),              // 11: weir.v1.PointInfo
 }
 var file_journal_proto_depIdxs = []int32{
-	1,  // 0: weir.v1.FindInJournalReply.point:type_name -> weir.v1.JournalPoint
-	3,  // 1: weir.v1.FindInJournalReply.sequel:type_name -> weir.v1.Sequel
-	1,  // 2: weir.v1.AssemblePointReply.point:type_name -> weir.v1.JournalPoint
-	10, // 3: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
-	7,  // 4: weir.v1.JournalActivityReply.steps:type_name -> weir.v1.JournalStep
+	2,  // 0: weir.v1.FindInJournalReply.point:type_name -> weir.v1.JournalPoint
+	4,  // 1: weir.v1.FindInJournalReply.sequel:type_name -> weir.v1.Sequel
+	2,  // 2: weir.v1.AssemblePointReply.point:type_name -> weir.v1.JournalPoint
+	11, // 3: weir.v1.AssemblePointReply.assembled:type_name -> weir.v1.PointInfo
+	8,  // 4: weir.v1.JournalActivityReply.steps:type_name -> weir.v1.JournalStep
 	0,  // 5: weir.v1.Journal.FindInJournal:input_type -> weir.v1.JournalRequest
 	0,  // 6: weir.v1.Journal.AssemblePoint:input_type -> weir.v1.JournalRequest
-	5,  // 7: weir.v1.Journal.JournalActivity:input_type -> weir.v1.JournalActivityRequest
-	8,  // 8: weir.v1.Journal.TrimJournal:input_type -> weir.v1.TrimJournalRequest
-	2,  // 9: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
-	4,  // 10: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
-	6,  // 11: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
-	9,  // 12: weir.v1.Journal.TrimJournal:output_type -> weir.v1.TrimJournalReply
-	9,  // [9:13] is the sub-list for method output_type
-	5,  // [5:9] is the sub-list for method input_type
+	0,  // 7: weir.v1.Journal.EndSearch:input_type -> weir.v1.JournalRequest
+	6,  // 8: weir.v1.Journal.JournalActivity:input_type -> weir.v1.JournalActivityRequest
+	9,  // 9: weir.v1.Journal.TrimJournal:input_type -> weir.v1.TrimJournalRequest
+	3,  // 10: weir.v1.Journal.FindInJournal:output_type -> weir.v1.FindInJournalReply
+	5,  // 11: weir.v1.Journal.AssemblePoint:output_type -> weir.v1.AssemblePointReply
+	1,  // 12: weir.v1.Journal.EndSearch:output_type -> weir.v1.EndSearchReply
+	7,  // 13: weir.v1.Journal.JournalActivity:output_type -> weir.v1.JournalActivityReply
+	10, // 14: weir.v1.Journal.TrimJournal:output_type -> weir.v1.TrimJournalReply
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -886,15 +945,15 @@ func file_journal_proto_init() {
 		return
 	}
 	file_provider_proto_init()
-	file_journal_proto_msgTypes[4].OneofWrappers = []any{}
-	file_journal_proto_msgTypes[8].OneofWrappers = []any{}
+	file_journal_proto_msgTypes[5].OneofWrappers = []any{}
+	file_journal_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_journal_proto_rawDesc), len(file_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Journal_FindInJournal_FullMethodName   = "/weir.v1.Journal/FindInJournal"
 	Journal_AssemblePoint_FullMethodName   = "/weir.v1.Journal/AssemblePoint"
+	Journal_EndSearch_FullMethodName       = "/weir.v1.Journal/EndSearch"
 	Journal_JournalActivity_FullMethodName = "/weir.v1.Journal/JournalActivity"
 	Journal_TrimJournal_FullMethodName     = "/weir.v1.Journal/TrimJournal"
 )
@@ -40,6 +41,9 @@ type JournalClient interface {
 	// AssemblePoint makes that point an ordinary one. It returns within about a second, and the caller repeats it until the reply has the
 	// assembled point or no point. The node gives an assembly up when the calls stop.
 	AssemblePoint(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (*AssemblePointReply, error)
+	// EndSearch deletes the points that were assembled for a search, as retention does. It spares those that another caller has selected,
+	// and those with a name, a pin or a lock. After a change of the leader, they remain until they expire.
+	EndSearch(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (*EndSearchReply, error)
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(ctx context.Context, in *JournalActivityRequest, opts ...grpc.CallOption) (*JournalActivityReply, error)
 	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
@@ -69,6 +73,16 @@ func (c *journalClient) AssemblePoint(ctx context.Context, in *JournalRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AssemblePointReply)
 	err := c.cc.Invoke(ctx, Journal_AssemblePoint_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *journalClient) EndSearch(ctx context.Context, in *JournalRequest, opts ...grpc.CallOption) (*EndSearchReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndSearchReply)
+	err := c.cc.Invoke(ctx, Journal_EndSearch_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +121,9 @@ type JournalServer interface {
 	// AssemblePoint makes that point an ordinary one. It returns within about a second, and the caller repeats it until the reply has the
 	// assembled point or no point. The node gives an assembly up when the calls stop.
 	AssemblePoint(context.Context, *JournalRequest) (*AssemblePointReply, error)
+	// EndSearch deletes the points that were assembled for a search, as retention does. It spares those that another caller has selected,
+	// and those with a name, a pin or a lock. After a change of the leader, they remain until they expire.
+	EndSearch(context.Context, *JournalRequest) (*EndSearchReply, error)
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(context.Context, *JournalActivityRequest) (*JournalActivityReply, error)
 	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
@@ -127,6 +144,9 @@ func (UnimplementedJournalServer) FindInJournal(context.Context, *JournalRequest
 }
 func (UnimplementedJournalServer) AssemblePoint(context.Context, *JournalRequest) (*AssemblePointReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method AssemblePoint not implemented")
+}
+func (UnimplementedJournalServer) EndSearch(context.Context, *JournalRequest) (*EndSearchReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method EndSearch not implemented")
 }
 func (UnimplementedJournalServer) JournalActivity(context.Context, *JournalActivityRequest) (*JournalActivityReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method JournalActivity not implemented")
@@ -191,6 +211,24 @@ func _Journal_AssemblePoint_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Journal_EndSearch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JournalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(JournalServer).EndSearch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Journal_EndSearch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(JournalServer).EndSearch(ctx, req.(*JournalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Journal_JournalActivity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(JournalActivityRequest)
 	if err := dec(in); err != nil {
@@ -241,6 +279,10 @@ var Journal_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AssemblePoint",
 			Handler:    _Journal_AssemblePoint_Handler,
+		},
+		{
+			MethodName: "EndSearch",
+			Handler:    _Journal_EndSearch_Handler,
 		},
 		{
 			MethodName: "JournalActivity",

@@ -24,6 +24,7 @@ type TimeQuery struct {
 	Preview bool               // assemble nothing
 	Report  func(api.Progress) // receives the progress of an assembly; may be nil
 	Source  Source             // nil unless this process replicates the group
+	Search  []byte             // if set, an assembled point is needed only until EndSearch with this ID
 }
 
 // Selected is the answer to a TimeQuery.
@@ -50,6 +51,19 @@ func (c *Client) PointAt(ctx context.Context, id ident.GroupID, q TimeQuery) (Se
 		q:       q,
 		now:     c.proc.Clock.Now,
 	}.run(ctx)
+}
+
+// EndSearch deletes the points that were assembled for the queries with that Search, unless
+// somebody else uses them.
+func (c *Client) EndSearch(ctx context.Context, id ident.GroupID, search []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+
+	_, err := rpc.NewJournalClient(c.Conn).EndSearch(ctx, &rpc.JournalRequest{Group: id.UUID[:], Search: search})
+	if status.Code(err) == codes.Unimplemented { // such a leader has no journal
+		return nil
+	}
+	return apierr.FromCluster(err)
 }
 
 // pointSelector answers one TimeQuery.
@@ -122,7 +136,7 @@ func (s pointSelector) search(ctx context.Context) (findings, error) {
 
 // request asks for the points of the journal that are better than the nearest stored one.
 func (s pointSelector) request(nearest *rpc.PointInfo) *rpc.JournalRequest {
-	request := &rpc.JournalRequest{Group: s.id.UUID[:], Time: s.q.Time.UnixNano()}
+	request := &rpc.JournalRequest{Group: s.id.UUID[:], Time: s.q.Time.UnixNano(), Search: s.q.Search}
 	if !s.isTooNew(nearest) {
 		request.Above = nearest.GetNumber()
 	}
@@ -212,10 +226,16 @@ func (f findings) journalPoint() *api.JournalPoint {
 
 // assemble returns the point once it is stored, or nil if the journal has none any more.
 func (s pointSelector) assemble(ctx context.Context, request *rpc.JournalRequest, found api.JournalPoint) (*rpc.PointInfo, error) {
+	// A search waits for the reply, because an abandoned call could add its point after EndSearch.
+	parent := ctx
+	if s.q.Search != nil {
+		parent = context.WithoutCancel(ctx)
+	}
+
 	reply := &rpc.AssemblePointReply{}
 	for {
 		s.report(found, reply)
-		call, cancel := context.WithTimeout(ctx, LongTimeout)
+		call, cancel := context.WithTimeout(parent, LongTimeout)
 		var err error
 		reply, err = s.journal.AssemblePoint(call, request)
 		cancel()

@@ -120,8 +120,9 @@ func AdviseChoices(name string, e *origin.AmbiguousError, command ...string) err
 }
 
 // GuestPath returns the path in files that a user means: the one that p stands for in a listing
-// (see api.EscapePath) if it exists, and otherwise p itself.
+// (see api.EscapePath) if it exists, and otherwise p itself. p may lack its first slash.
 func GuestPath(ctx context.Context, files *origin.Files, p string) (string, error) {
+	p = files.Absolute(p)
 	if unescaped := api.UnescapePath(p); unescaped != p {
 		f, err := files.Find(ctx, unescaped)
 		unresolved := errors.As(err, new(*origin.MountError)) || errors.As(err, new(*origin.AmbiguousError))

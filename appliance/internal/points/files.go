@@ -112,12 +112,22 @@ func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string)
 	}
 
 	if volume == "" {
-		if len(p.Volumes) != 1 {
-			return nil, fmt.Errorf("%w: the point has %d volumes, so the request must name one", api.ErrInvalid, len(p.Volumes))
+		if volume, err = onlyVolume(p); err != nil {
+			return nil, err
 		}
-		volume = p.Volumes[0].Name
 	}
+	return s.guestVolume(p, group, point, volume)
+}
 
+func onlyVolume(p *rpc.PointInfo) (string, error) {
+	if len(p.Volumes) != 1 {
+		return "", fmt.Errorf("%w: the point has %d volumes, so the request must name one", api.ErrInvalid, len(p.Volumes))
+	}
+	return p.Volumes[0].Name, nil
+}
+
+// guestVolume opens a volume of p. group and point are the names of p for messages.
+func (s *Reader) guestVolume(p *rpc.PointInfo, group, point, volume string) (*guestVolume, error) {
 	named, err := pointdev.At(s.cluster.Calls, p, volume, point)
 	if err != nil {
 		return nil, err

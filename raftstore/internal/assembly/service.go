@@ -51,6 +51,7 @@ type Service struct {
 	now        func() time.Time
 
 	inserting sync.Mutex // held from displacing an assembled point until the new one has its place
+	probes    probes
 }
 
 // New returns a new Service.
@@ -187,6 +188,8 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if err != nil {
 		return nil, err
 	}
+
+	s.probes.use(probeKey{group, r.GetAbove()}, r.GetSearch())
 	if err := s.selectStored(group, r.GetAbove()); err != nil {
 		return nil, err
 	}
@@ -209,18 +212,20 @@ func (s *Service) selectStored(group ident.GroupID, number uint64) error {
 	}
 
 	s.selections.Add(group, number)
-	var kept bool
+	if !s.isKept(group, number) {
+		return fmt.Errorf("%w: point number %d has just been deleted", rpc.ErrUnknown, number)
+	}
+	return nil
+}
+
+func (s *Service) isKept(group ident.GroupID, number uint64) (kept bool) {
 	s.raft.Read(func(st *meta.State) {
 		st.PointsOf(group).Descend(number+1, func(e meta.Entry) bool {
 			kept = e.Number == number
 			return false
 		})
 	})
-
-	if !kept {
-		return fmt.Errorf("%w: point number %d has just been deleted", rpc.ErrUnknown, number)
-	}
-	return nil
+	return kept
 }
 
 // AssemblePoint implements rpc.JournalServer.
@@ -259,14 +264,14 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 		if len(reply.GetCommit()) == 0 {
 			return reply, nil
 		}
-		return s.insert(ctx, group, reply)
+		return s.insert(ctx, group, reply, r.GetSearch())
 	}
 
 	return nil, fmt.Errorf("%w: the journal is damaged in many places; try again, or choose a stored point", rpc.ErrDamaged)
 }
 
 // insert adds the point that a node has assembled to the State.
-func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.AssemblePointReply) (*rpc.AssemblePointReply, error) {
+func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.AssemblePointReply, search []byte) (*rpc.AssemblePointReply, error) {
 	if err := s.levels.EnableJournal(ctx); err != nil {
 		return nil, err
 	}
@@ -276,6 +281,15 @@ func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.Ass
 
 	if err := s.displace(group); err != nil {
 		return nil, err
+	}
+
+	// A probe is recorded before anybody can select it.
+	key := probeKey{group, done.GetPoint().GetNumber()}
+	if len(search) > 0 && !s.isKept(group, key.number) {
+		s.probes.enter(s.raft.CurrentTerm(), s.now())
+		s.probes.add(key, search, s.now())
+	} else {
+		s.probes.use(key, search)
 	}
 
 	result, err := s.raft.Propose(&meta.InsertPoint{

@@ -31,7 +31,7 @@ func SnapshotCommand() *cobra.Command {
 
 	r.AddFlags(c)
 
-	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r),
+	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r), findFileCommand(r),
 		createSnapshotCommand(r),
 		listSnapshotsCommand(r),
 		serveCommand(r),
