@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/web"
 )
 
@@ -175,6 +176,10 @@ func (p pageSource) Failovers(ctx context.Context) ([]api.Failover, error) {
 
 func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {
 	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
+}
+
+func (p pageSource) FindFile(ctx context.Context, group, volume, path string, report func(api.Progress)) (api.FileSearch, error) {
+	return p.backend.PointFiles.FindFile(ctx, calls.FindFileIn{Group: group, Volume: volume, Path: path}, report)
 }
 
 func (p pageSource) MachineStatus(name string) (api.MachineStatus, error) {

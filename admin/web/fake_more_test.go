@@ -208,3 +208,15 @@ func (f *fake) Migration(_ context.Context, group string) (api.Migration, error)
 func (f *fake) Moment(_ context.Context, _, point string) (api.Moment, error) {
 	return api.Moment{Name: point, Points: []api.Snapshot{{GroupID: "g1", Name: point}, {GroupID: "g2", Name: point}}}, nil
 }
+
+// FindFile finds a file that was deleted after the first point.
+func (f *fake) FindFile(_ context.Context, group, volume, path string, _ func(api.Progress)) (api.FileSearch, error) {
+	all := points(group)
+	first, file := all[len(all)-1], api.PointFile{Path: path, Type: "file", Size: 5}
+	return api.FileSearch{
+		Volume:   volume,
+		Path:     path,
+		Versions: []api.FileVersion{{From: all[1].Time, Until: all[0].Time}, {File: &file, From: first.Time, Until: first.Time, Point: first.Point}},
+		Found:    &api.FoundVersion{Change: api.VersionDeleted, File: file, Snapshot: first, By: first.Time.Add(time.Second)},
+	}, nil
+}

@@ -6,6 +6,7 @@ func (s *Site) allPages() []*page {
 		s.overviewPage(), s.volumesPage(), s.volumePage(), s.topFilesFragment(),
 		s.groupsPage(), s.groupPage(), s.groupSettingsPage(), s.diffFragment(), s.pointPage(),
 		s.restorePage(), s.machineRestorePage(), s.clonePage(), s.filesPage(), s.pointFilesPage(),
+		s.versionsFragment(), s.machineVersionsFragment(),
 		s.machineFilesPage(), s.retireFragment(), s.enrollPage(), s.reportPage(), s.defaultsFragment(),
 		s.clusterPage(), s.pairPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
 		s.settingsPage(), s.systemPage(), s.failoverPage(), s.manualPage(),

@@ -61,6 +61,7 @@ func TestPages(t *testing.T) {
 		{"/groups", []string{"gateway-2/main", `href="/groups/gateway-2%2Fmain"`}},
 		{"/groups/g1", []string{"name-1000", `href="/groups/gateway-1%2Fmain/restore"`, `href="/clones/look"`, `data-call="DELETE /api/v1/clones/look"`}},
 		{"/groups/g1/restore", []string{"<h1>Restore vm1", "Browse files", "Create clone", "Revert the volume"}},
+		{"/groups/g1/versions?volume=vm1&path=/etc/<a>", []string{"Versions of /etc/&lt;a&gt;", "was deleted", "/snapshots/10/file?", "does not exist"}},
 		{"/clones/look", []string{"Attach vm1@look to a host", "connect example.com", "Delete clone"}},
 		{"/groups/g1/points/9990", []string{"Recovery point of 15 Nov 2023 15:52:20 CET", "vm1@2023-11-15T15:52:20", `value="9990"`}},
 		{"/groups/g1/points/name-900", []string{"until it is deleted", `href="/groups/g2/points/name-900"`}},
@@ -136,7 +137,7 @@ func TestRolesAndEmptyStates(t *testing.T) {
 		}
 	}
 
-	for _, path := range []string{"/groups/g0/points/9990/files?volume=vm0", "/groups/g0/diff?volume=vm0&from=9990", "/audit"} {
+	for _, path := range []string{"/groups/g0/points/9990/files?volume=vm0", "/groups/g0/diff?volume=vm0&from=9990", "/groups/g0/versions?path=a", "/audit"} {
 		if w := get(t, site, path); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "role") {
 			t.Errorf("%s: a viewer gets %d", path, w.Code)
 		}

@@ -1,0 +1,59 @@
+// A deleted file comes back from its path, and the file browser outlasts its stored point.
+import { readFileSync } from "node:fs";
+import { scenario, firstLogin, open, step, sees, accessible, ask, facts } from "./lib.mjs";
+
+await scenario(async () => {
+  const page = await open({ viewport: { width: 1366, height: 768 } });
+  const link = (name) => page.getByRole("link", { name, exact: true }).first();
+
+  async function download(link, original) {
+    const started = page.waitForEvent("download");
+    await link.click();
+    if (!readFileSync(await (await started).path()).equals(readFileSync(original))) throw new Error(`the download differs from ${original}`);
+  }
+
+  await step("the restore page fits a laptop's screen", page, async () => {
+    await firstLogin(page);
+    await page.goto("/volumes/files");
+    await link("Restore").click();
+    await sees(page, "#timeline", "Snapshot monday");
+    const { y, height } = await page.locator("#selected").boundingBox();
+    await accessible(page, "restore");
+    if (y + height > 900) throw new Error(`the actions end at ${y + height} pixels`);
+  });
+
+  await step("four clicks lead from the list of volumes to the lost file", page, async () => {
+    await page.goto("/volumes");
+    await link("files").click();
+    await link("Restore").click();
+    await page.getByLabel("Path of a lost file").fill("docs/contract.pdf");
+    await page.getByRole("button", { name: "Find versions" }).click();
+    await download(page.locator("#found").getByRole("link", { name: "Download" }), facts.lost);
+    await sees(page, "#found", "was deleted");
+    await accessible(page, "found");
+  });
+
+  await step("a listed file has versions too", page, async () => {
+    await link("Browse files").click();
+    await link("docs/").click();
+    await sees(page, "h1", /Files of files as of .*\d\d:\d\d:\d\d/);
+    await page.getByRole("button", { name: "Versions of offer.pdf" }).click();
+    await sees(page, "#versions", "has not changed");
+    await accessible(page, "files");
+  });
+
+  await step("a download works after its point has expired", page, async () => {
+    await page.goto("/groups/main/files?path=/docs");
+    await ask("write until the open point has expired");
+    await download(link("Download offer.pdf"), facts.other);
+  });
+
+  await step("a link works after its point has expired", page, async () => {
+    await page.goto("/groups/main/files");
+    const title = await page.locator("h1").innerText();
+    await ask("write until the open point has expired");
+    await link("docs/").click();
+    await sees(page, "#files", "offer.pdf");
+    await sees(page, "h1", title);
+  });
+});
