@@ -220,5 +220,8 @@ func (t restoreTarget) subject() string {
 	if t.Machine != nil {
 		return t.Name
 	}
-	return cmp.Or(t.Volume, t.Name)
+	if t.Volume == "" {
+		return "group " + t.Name
+	}
+	return "volume " + t.Volume
 }

@@ -53,14 +53,16 @@ func (m machineDetail) CanFailBack() bool { return canFailBack(m.MachineStatus) 
 
 // machine returns the machine that the page is about.
 func (v *visit) machine() (machineDetail, error) {
+	if opened, ok := v.model.(machineDetail); ok { // its VM may be renamed while the page is open
+		return v.machineCalled(opened.GroupID)
+	}
+	return v.machineCalled(v.http.PathValue("machine"))
+}
+
+func (v *visit) machineCalled(name string) (machineDetail, error) {
 	list, err := v.site.opt.Source.MachineList()
 	if err != nil {
 		return machineDetail{}, err
-	}
-
-	name := v.http.PathValue("machine")
-	if opened, ok := v.model.(machineDetail); ok { // its VM may be renamed while the page is open
-		name = opened.GroupID
 	}
 
 	m, err := v.site.opt.Source.MachineStatus(name)

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
@@ -17,19 +18,17 @@ func (s *Site) restorePage() *page {
 		redirect: toMachineRestore,
 		open:     openRestore,
 		parts:    restoreParts,
+		variant:  restoreVariant,
 	}
 }
 
 // machineRestorePage is restorePage for a machine.
 func (s *Site) machineRestorePage() *page {
-	return &page{
-		path:  "/machines/{machine}/restore",
-		file:  "restore.html",
-		nav:   "machines",
-		role:  RoleViewer,
-		open:  openRestore,
-		parts: restoreParts,
-	}
+	p := s.restorePage()
+	p.path = "/machines/{machine}/restore"
+	p.nav = "machines"
+	p.redirect = nil
+	return p
 }
 
 // restoreView is the frame of the restore page. Its forms keep the point that was chosen when the
@@ -70,7 +69,7 @@ func openRestore(ctx context.Context, v *visit) error {
 
 	view := restoreView{restoreTarget: target}
 	g := target.Group
-	view.Revertible = g.ID != "" && !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
+	view.Revertible = v.canRevert(g)
 
 	switch {
 	case target.Machine != nil:
@@ -83,6 +82,26 @@ func openRestore(ctx context.Context, v *visit) error {
 	v.title = "Restore " + target.subject()
 	v.model = view
 	return nil
+}
+
+func (v *visit) canRevert(g api.Group) bool {
+	return g.ID != "" && !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
+}
+
+// restoreVariant names what decides the actions that the page offers. A failover changes it.
+func restoreVariant(v *visit) string {
+	target := v.model.(restoreView).restoreTarget
+	g, _ := v.status.Group(target.Ref) // without the group, nothing is reverted
+	actions := fmt.Sprint(v.canRevert(g), g.Committed.End > 0)
+	if target.Machine == nil {
+		return actions
+	}
+
+	m, err := v.machineCalled(target.Ref)
+	if err != nil {
+		m = *target.Machine
+	}
+	return fmt.Sprint(actions, m.Restorable(), m.Gateway.Name, m.Gateway.Base, m.Plan, m.FreeAt.IsZero())
 }
 
 func restoreParts(ctx context.Context, v *visit) ([]part, error) {

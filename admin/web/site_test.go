@@ -60,7 +60,7 @@ func TestPages(t *testing.T) {
 		{"/volumes/v1", []string{"vm1"}},
 		{"/groups", []string{"gateway-2/main", `href="/groups/gateway-2%2Fmain"`}},
 		{"/groups/g1", []string{"name-1000", `href="/groups/gateway-1%2Fmain/restore"`, `href="/clones/look"`, `data-call="DELETE /api/v1/clones/look"`}},
-		{"/groups/g1/restore", []string{"<h1>Restore vm1", "Browse files", "Create clone", "Revert the volume"}},
+		{"/groups/g1/restore", []string{"<h1>Restore volume vm1", "Browse files", "Create clone", "Revert the volume"}},
 		{"/groups/g1/versions?volume=vm1&path=/etc/<a>", []string{"Versions of /etc/&lt;a&gt;", "was deleted", "/snapshots/10/file?", "does not exist"}},
 		{"/clones/look", []string{"Attach vm1@look to a host", "connect example.com", "Delete clone"}},
 		{"/groups/g1/points/9990", []string{"Recovery point of 15 Nov 2023 15:52:20 CET", "vm1@2023-11-15T15:52:20", `value="9990"`}},

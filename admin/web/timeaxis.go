@@ -7,7 +7,7 @@ const (
 
 	slotsMax = 64
 	ticksMax = 6 // their labels fit on a phone
-	axisMin  = time.Minute
+	axisMin  = 15 * time.Second
 )
 
 // timeAxis is a period that is divided into slots of equal length. It includes from, but not to.
@@ -58,7 +58,12 @@ type tick struct {
 
 // ticks returns labels at round local times. Midnight is labelled with the date.
 func (a timeAxis) ticks() (out []tick) {
-	step, first := roundStep(a.to.Sub(a.from)/ticksMax), a.from.Local()
+	first := a.from.Local()
+	step := roundStep(a.to.Sub(a.from) / ticksMax)
+	if step < time.Minute { // labels with seconds are longer
+		step = roundStep(a.to.Sub(a.from) / (ticksMax - 2))
+	}
+
 	for wall := time.Duration(0); ; wall += step {
 		t := time.Date(first.Year(), first.Month(), first.Day(), 0, int(wall.Minutes()), int(wall%time.Minute/time.Second), 0, time.Local)
 		layout := "15:04"

@@ -19,7 +19,7 @@ await scenario(async () => {
     await sees(page, "#timeline", "Snapshot monday");
     const { y, height } = await page.locator("#selected").boundingBox();
     await accessible(page, "restore");
-    if (y + height > 900) throw new Error(`the actions end at ${y + height} pixels`);
+    if (y + height > page.viewportSize().height) throw new Error(`the actions end at ${y + height} pixels`);
   });
 
   await step("four clicks lead from the list of volumes to the lost file", page, async () => {
@@ -36,7 +36,7 @@ await scenario(async () => {
   await step("a listed file has versions too", page, async () => {
     await link("Browse files").click();
     await link("docs/").click();
-    await sees(page, "h1", /Files of files as of .*\d\d:\d\d:\d\d/);
+    await sees(page, "h1", /Files of volume files as of .*\d\d:\d\d:\d\d/);
     await page.getByRole("button", { name: "Versions of offer.pdf" }).click();
     await sees(page, "#versions", "has not changed");
     await accessible(page, "files");
