@@ -172,3 +172,65 @@ func TestDefaultJournal(t *testing.T) {
 	request.Rule.JournalSeconds = 31 * 24 * 3600
 	wantErr(t, c.ask(c.clientAs(n.opt.TLS), "Points/SetRule", request), rpc.ErrBadRequest)
 }
+
+// The end of a search deletes only the points that it has assembled and that nobody else uses
+// (guarantee G44).
+func TestEndSearchSparesThePointsOfOthers(t *testing.T) {
+	c := startRealCluster(t, 1)
+	c.awaitLevel(meta.LevelServing)
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
+	w.mustOpen()
+	all := w.moments(9)
+	w.sameEverywhere(c, w.head)
+	w.setRule(&rpc.RetentionRule{Last: 1, JournalSeconds: 3600})
+	testenv.Until(t, "retention has deleted the points", func() bool { return len(w.points()) == 1 })
+
+	journal := rpc.NewJournalClient(w.cl)
+	request := func(m moment, search string) *rpc.JournalRequest {
+		return &rpc.JournalRequest{Group: w.group.UUID[:], Time: m.info.GetTime(), Search: []byte(search)}
+	}
+	probe := func(m moment, search string) {
+		testenv.Until(t, "the point is assembled", func() bool {
+			reply, err := journal.AssemblePoint(w.ctx(), request(m, search))
+			wantErr(t, err, nil)
+			return reply.GetAssembled().GetNumber() == m.info.GetNumber()
+		})
+	}
+	endSearch := func(search string, remaining ...moment) {
+		t.Helper()
+		_, err := journal.EndSearch(w.ctx(), request(all[0], search))
+		wantErr(t, err, nil)
+
+		same := func(p *rpc.PointInfo, m moment) bool { return p.GetNumber() == m.info.GetNumber() }
+		if got := w.points(); !slices.EqualFunc(got, remaining, same) {
+			t.Fatalf("after the search %q, %d points remain, want %d: %v", search, len(got), len(remaining), got)
+		}
+	}
+
+	earlier, unused, selected, assembled, named, pinned, shared, head := all[1], all[2], all[3], all[4], all[5], all[6], all[7], all[8]
+	w.assembleAt(earlier)
+	for _, m := range all[1:8] {
+		probe(m, "first")
+	}
+
+	selection := request(selected, "")
+	selection.Above = selected.info.GetNumber()
+	_, err := journal.FindInJournal(w.ctx(), selection)
+	wantErr(t, err, nil)
+
+	_, err = rpc.NewProviderClient(w.cl).NamePoint(w.ctx(), &rpc.NamePointRequest{Point: named.info.GetPoint(), Name: "kept"})
+	wantErr(t, err, nil)
+
+	pin := ident.NewUUID()
+	_, err = rpc.NewPointsClient(w.cl).AddPin(w.ctx(), &rpc.AddPinRequest{Pin: &rpc.Pin{Id: pin[:], Point: pinned.info.GetPoint()}})
+	wantErr(t, err, nil)
+
+	w.assembleAt(assembled)
+	probe(shared, "second")
+	endSearch("first", earlier, selected, assembled, named, pinned, shared, head)
+	endSearch("second", earlier, selected, assembled, named, pinned, head)
+
+	// The journal still has the deleted points.
+	probe(unused, "third")
+	w.storedBy(c.nodes[c.leader()], unused)
+}

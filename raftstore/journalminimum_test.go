@@ -26,7 +26,8 @@ var callsWithoutEffectOnJournals = strings.Fields(`
 	Points/RemovePin Points/Pins Provider/AddDisk Provider/RemoveDisk Provider/VerifyDisk Points/MoveDisks
 	Points/RepairDisk Provider/Disks Clones/ServeClone Clones/SetAccess Clones/FindClone Clones/FillClone
 	Clones/DeleteClone Clones/GroupSettings Plans/MovePlan Plans/ExchangeFailbacks Provider/Status Cluster/Lead
-	Cluster/Placement Cluster/Transfer Cluster/Autopilot Points/Scrub Points/Scrubbed Provider/ChangeMachine`)
+	Cluster/Placement Cluster/Transfer Cluster/Autopilot Points/Scrub Points/Scrubbed Provider/ChangeMachine
+	Journal/EndSearch`)
 
 // journaledHistory is a retainedHistory with some hours of journal from before the minimum
 // retention was set, so that no lock protects their bases.

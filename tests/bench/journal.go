@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/tests/harness"
 )
@@ -23,9 +25,10 @@ import (
 const journalSeconds = 3570
 
 // measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes
-// on the link, and assembles one of the last seconds. Its case "space" compares the journal with
-// keeping every point, for which it waits until the store is cold. Its case "cost" compares the
-// node with that of a release without a journal, while both have the same load at the same time.
+// on the link, and assembles one of the last seconds. Its case "search" compares the search for a
+// deleted file with that assembly. Its case "space" compares the journal with keeping every point,
+// for which it waits until the store is cold. Its case "cost" compares the node with that of a
+// release without a journal, while both have the same load at the same time.
 func measureJournal(ctx context.Context, o options) (string, error) {
 	if !o.secondsGiven {
 		o.seconds, o.secondsGiven = journalSeconds, true
@@ -43,7 +46,7 @@ func measureJournal(ctx context.Context, o options) (string, error) {
 	for _, c := range []struct {
 		name    string
 		measure func(context.Context, options) ([][]string, error)
-	}{{"size", journalSize}, {"space", journalSpace}, {"cost", journalCost}} {
+	}{{"size", journalSize}, {"search", journalSearch}, {"space", journalSpace}, {"cost", journalCost}} {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
@@ -92,6 +95,10 @@ type journalRun struct {
 	lastSecond      time.Time // shortly before the end of the load
 }
 
+// deletedFile is on the database's volume until nine tenths of the load have passed. A search for it
+// must therefore replay nearly all of the load.
+const deletedFile = "/deleted"
+
 // withJournalRun runs the load while the node keeps the given number of points beside its journal,
 // and then calls use.
 func withJournalRun(ctx context.Context, o options, points int, use func(databaseSites, journalRun) error) error {
@@ -107,6 +114,9 @@ func withJournalRun(ctx context.Context, o options, points int, use func(databas
 		if err := s.keepPoints(ctx, points); err != nil {
 			return err
 		}
+		if _, err := harness.Run(ctx, "sh", "-c", `echo content >"$0" && sync "$0"`, db.dir+deletedFile); err != nil {
+			return err
+		}
 		if _, err := runSysbench(ctx, s, db, databaseWarmUp); err != nil {
 			return err
 		}
@@ -115,6 +125,9 @@ func withJournalRun(ctx context.Context, o options, points int, use func(databas
 		if err != nil {
 			return err
 		}
+
+		deletion := time.AfterFunc(length*9/10, func() { _ = os.Remove(db.dir + deletedFile) }) // the search reports a failure
+		defer deletion.Stop()
 
 		var r journalRun
 		if r.rate, err = runSysbench(ctx, s, db, length); err != nil {
@@ -139,24 +152,57 @@ func (s databaseSites) keepPoints(ctx context.Context, points int) error {
 
 func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
 	err = withJournalRun(ctx, o, 1, func(s databaseSites, r journalRun) error {
-		// Until retention has deleted the stored point of that second, naming it would assemble
-		// nothing.
-		if err := s.awaitDeletion(ctx, r.lastSecond); err != nil {
+		took, err := s.timeAssembly(ctx, r.lastSecond)
+		if err != nil {
 			return err
 		}
 
-		began := time.Now()
-		if err := s.weir(ctx, "snapshot", "name", "v@"+r.lastSecond.Format(time.RFC3339Nano), "assembled"); err != nil {
-			return err
-		}
-
-		took := time.Since(began).Seconds()
 		rows = [][]string{
 			{"transactions a second", fmt.Sprintf("%.0f", r.rate)},
 			{"bytes on the link, MiB", fmt.Sprintf("%.1f", r.link/(1<<20))},
 			{"journal ÷ the bytes on the link", fmt.Sprintf("%.2f", r.journal/r.link)},
 			{"assembling one of the last seconds, s", fmt.Sprintf("%.1f", took)},
 			{"that time ÷ the duration of the load", fmt.Sprintf("%.3f", took/float64(o.seconds))},
+		}
+
+		return nil
+	})
+	return rows, err
+}
+
+// timeAssembly returns the seconds that the assembly of a point takes.
+func (s databaseSites) timeAssembly(ctx context.Context, at time.Time) (float64, error) {
+	// Until retention has deleted the stored point of that second, naming it would assemble nothing.
+	if err := s.awaitDeletion(ctx, at); err != nil {
+		return 0, err
+	}
+
+	began := time.Now()
+	err := s.weir(ctx, "snapshot", "name", "v@"+at.Format(time.RFC3339Nano), "assembled")
+	return time.Since(began).Seconds(), err
+}
+
+// journalSearch assembles the end first, because a later point does not shorten a replay.
+func journalSearch(ctx context.Context, o options) (rows [][]string, err error) {
+	err = withJournalRun(ctx, o, 1, func(s databaseSites, r journalRun) error {
+		assembly, err := s.timeAssembly(ctx, r.lastSecond)
+		if err != nil {
+			return err
+		}
+
+		began := time.Now()
+		result, err := client.Do(ctx, s.gateway.Client, calls.FindFile, calls.FindFileIn{Group: "main", Path: deletedFile})
+		if err != nil {
+			return err
+		}
+		if result.Found == nil {
+			return errors.New("the search has found no deletion")
+		}
+
+		search := time.Since(began).Seconds()
+		rows = [][]string{
+			{"finding a deletion, s", fmt.Sprintf("%.1f", search)},
+			{"that time ÷ assembling one of the last seconds", fmt.Sprintf("%.2f", search/assembly)},
 		}
 
 		return nil

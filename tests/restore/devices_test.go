@@ -64,6 +64,7 @@ func TestDisksOfAServer(t *testing.T) {
 	}
 
 	expect(true, "^new$", "snapshot", "get", "db@good", "/srv/orders", "--out", "-")
+	expect(true, "^/srv/orders has not been deleted", "snapshot", "find", "db", "srv/orders")
 	serve := expect(false, "snapshot serve .*", "snapshot", "get", "db@good", "/nfs/file", "--out", "-")
 	expect(true, "db-sdb@files", strings.Fields(serve)...)
 	s.weir("clone", "delete", "files")
