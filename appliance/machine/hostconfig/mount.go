@@ -48,7 +48,11 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 // therefore gets a snapshot device, which keeps the replayed blocks in an unlinked sparse file.
 func (a *attachment) mountPoint(findDisk, dir string) []string {
 	if !a.readOnly {
-		return []string{findDisk, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
+		return []string{
+			findDisk,
+			"# Absolute paths in links and settings on the clone lead to the live data. Start its services only on another host.",
+			"mkdir -p " + dir + ` && mount "$disk" ` + dir,
+		}
 	}
 
 	return []string{

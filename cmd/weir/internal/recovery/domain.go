@@ -50,7 +50,7 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 			"cutover, it gets the served volumes until their disks are complete. With --clone, it gets the volumes of a clone that\n" +
 			"this daemon serves, for example for a drill. Paths are those on the node that has the disk.\n\n" +
 			"Interfaces connect to libvirt's network default, or to vmbr0 on Proxmox VE, unless --bridge or --network says otherwise.\n" +
-			"A clone has the MAC addresses of the original, so its interfaces stay disconnected without these flags.\n\n" +
+			"A clone has the addresses and credentials of the original, so its interfaces stay disconnected without these flags.\n\n" +
 			"With --overlay, the commands that create the qcow2 files go to the standard error. Run them first, on that node.",
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
@@ -175,12 +175,12 @@ func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Ne
 			if n.Libvirt = "default"; o.proxmox {
 				n = hostconfig.Network{Bridge: "vmbr0"}
 			}
-			n.Unplugged = o.clone != "" && nic.MAC != ""
+			n.Unplugged = o.clone != ""
 		}
 
 		switch flag := "--bridge " + shell.Word(strings.TrimPrefix(name+"=BRIDGE", "=")); {
 		case n.Unplugged:
-			notes = append(notes, fmt.Sprintf("interface %d has the MAC address of the original, and is disconnected; to connect it, add %s", i+1, flag))
+			notes = append(notes, fmt.Sprintf("interface %d is disconnected, so that the clone cannot act as the original; to connect it, add %s", i+1, flag))
 		case !ok && name != "" && name != n.Libvirt+n.Bridge:
 			notes = append(notes, fmt.Sprintf("interface %d was on the network %q, and is connected to %s; to change that, add %s", i+1, name, n.Libvirt+n.Bridge, flag))
 		}
