@@ -19,13 +19,16 @@ type Clones interface {
 	FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error)
 }
 
-func cloneRoutes(b Clones) []*route {
+func cloneRoutes(b Clones, labels pointLabels) []*route {
 	return []*route{
 		jsonRoute(calls.ListClones, func(ctx context.Context, _ calls.None) (api.CloneList, error) {
 			items, err := b.Clones(ctx)
 			return api.CloneList{Items: items}, err
 		}),
 		jsonRoute(calls.CreateClone, func(ctx context.Context, in calls.With[api.CloneCreate]) (api.Clone, error) {
+			if err := labels.resolve(ctx, in.Body.Group, &in.Body.Point, noReport); err != nil {
+				return api.Clone{}, err
+			}
 			return b.CreateClone(ctx, in.Body)
 		}),
 		emptyRoute(calls.DeleteClone, func(ctx context.Context, in calls.DeleteCloneIn) error {

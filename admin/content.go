@@ -70,8 +70,12 @@ type Differ interface {
 }
 
 func contentRoutes(b Backend, log *slog.Logger) []*route {
+	labels := pointLabels{b}
 	return []*route{
 		jsonRoute(calls.ListPointRanges, func(ctx context.Context, in calls.ListPointRangesIn) (api.PointRanges, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.PointRanges{}, err
+			}
 			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return api.PointRanges{}, err
@@ -79,6 +83,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return dataRanges(c, in.Part)
 		}),
 		bytesRoute(calls.ReadPoint, func(ctx context.Context, in calls.ReadPointIn, w http.ResponseWriter) error {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
 			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return err
@@ -86,9 +93,15 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, "", log)
 		}),
 		jsonRoute(calls.ListPointFiles, func(ctx context.Context, in calls.ListPointFilesIn) (api.PointFiles, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.PointFiles{}, err
+			}
 			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
 			c, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
@@ -96,15 +109,27 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
 			return sendArchive(ctx, w, b.PointFiles, in, log)
 		}),
 		progressRoute(calls.FindFile, func(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error) {
 			return b.PointFiles.FindFile(ctx, in, report)
 		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
+			if err := labels.resolveReference(ctx, &in.Volume); err != nil {
+				return api.FilePlace{}, err
+			}
 			return b.Places.FilePlace(ctx, in.Volume, in.Path)
 		}),
 		progressRoute(calls.DiffVolume, func(ctx context.Context, in calls.DiffVolumeIn, report func(api.Progress)) (api.SnapshotDiff, error) {
+			if err := labels.resolveForVolume(ctx, in.Volume, &in.From, report); err != nil {
+				return api.SnapshotDiff{}, err
+			}
+			if err := labels.resolveForVolume(ctx, in.Volume, &in.To, report); err != nil {
+				return api.SnapshotDiff{}, err
+			}
 			return b.Differ.Diff(ctx, in.Volume, in.From, in.To, in.Limit, report)
 		}),
 	}

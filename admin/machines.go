@@ -27,7 +27,7 @@ type Retirements interface {
 	CancelRetirement(ctx context.Context, machine string) error
 }
 
-func machineRoutes(m Machines, r Retirements) []*route {
+func machineRoutes(m Machines, r Retirements, labels pointLabels) []*route {
 	return []*route{
 		jsonRoute(calls.RetireMachine, func(ctx context.Context, in calls.RetireMachineIn) (api.Retirement, error) {
 			return r.RetireMachine(ctx, in.Machine, in.Body)
@@ -37,7 +37,12 @@ func machineRoutes(m Machines, r Retirements) []*route {
 		jsonRoute(calls.GetMachineStatus, func(_ context.Context, in calls.OfMachine) (api.MachineStatus, error) {
 			return m.MachineStatus(in.Machine)
 		}),
-		jsonRoute(calls.GetMachine, func(ctx context.Context, in api.MachineRequest) (api.Machine, error) { return m.Machine(ctx, in) }),
+		jsonRoute(calls.GetMachine, func(ctx context.Context, in api.MachineRequest) (api.Machine, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.Machine{}, err
+			}
+			return m.Machine(ctx, in)
+		}),
 		jsonRoute(calls.SetMachine, func(ctx context.Context, in calls.ToGroup[api.MachineDefinition]) (api.Machine, error) {
 			return m.SetMachine(ctx, in.Group, in.Body)
 		}),

@@ -75,6 +75,9 @@ func migrationRoutes(b Backend) []*route {
 			return b.Failovers.Failover(ctx, in, report)
 		}),
 		progressRoute(calls.FailoverGroups, func(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) (api.FailoverList, error) {
+			if err := (pointLabels{b}).resolveFailover(ctx, &in, report); err != nil {
+				return api.FailoverList{}, err
+			}
 			items, err := b.Failovers.FailoverGroups(ctx, in, report)
 			return api.FailoverList{Items: items}, err
 		}),

@@ -40,6 +40,9 @@ type TopFiler interface {
 func packagingRoutes(b Backend) []*route {
 	return []*route{
 		jsonRoute(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
+			if err := (pointLabels{b}).resolveReference(ctx, &in.Volume); err != nil {
+				return api.Explanation{}, err
+			}
 			e, err := b.Explainer.Explain(ctx, in.Volume, in.Off, in.Len)
 			return explanationFor(ctx, e), err
 		}),

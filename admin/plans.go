@@ -65,9 +65,18 @@ func planRoutes(b Backend) []*route {
 		jsonRoute(calls.CheckPlan, func(ctx context.Context, in calls.OfPlan) (api.PlanStatus, error) {
 			return b.Plans.CheckPlan(ctx, in.Plan)
 		}),
-		progressRoute(calls.Drill, b.Runs.Drill),
-		jsonRoute(calls.ReviewFailover, b.Runs.ReviewFailover),
-		progressRoute(calls.FailoverPlan, b.Runs.FailoverPlan),
+		progressRoute(calls.Drill, func(ctx context.Context, in api.DrillRequest, report func(api.Progress)) (api.Run, error) {
+			copyTime(in.At, &in.Time)
+			return b.Runs.Drill(ctx, in, report)
+		}),
+		jsonRoute(calls.ReviewFailover, func(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error) {
+			copyTime(in.At, &in.Time)
+			return b.Runs.ReviewFailover(ctx, in)
+		}),
+		progressRoute(calls.FailoverPlan, func(ctx context.Context, in api.PlanFailoverRequest, report func(api.Progress)) (api.Run, error) {
+			copyTime(in.At, &in.Time)
+			return b.Runs.FailoverPlan(ctx, in, report)
+		}),
 		progressRoute(calls.CutoverPlan, b.PlanCutovers.CutoverPlan),
 		progressRoute(calls.StopRun, func(ctx context.Context, in calls.StopRunIn, report func(api.Progress)) (api.Run, error) {
 			return b.Runs.StopRun(ctx, in.Plan, in.Force, report)

@@ -84,6 +84,7 @@ func fullPage(ctx context.Context, b Snapshots, group string, before uint64, lim
 }
 
 func pointRoutes(b Backend) []*route {
+	labels := pointLabels{b}
 	return []*route{
 		jsonRoute(calls.ListSnapshots, func(ctx context.Context, in calls.ListSnapshotsIn) (api.SnapshotList, error) {
 			before, err := numberAt(in.Cursor)
@@ -110,6 +111,9 @@ func pointRoutes(b Backend) []*route {
 			return b.Snapshots.AssembleSnapshot(ctx, in.Group, in.Time, report)
 		}),
 		jsonRoute(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.Snapshot{}, err
+			}
 			return b.PointNames.NameSnapshot(ctx, in.Group, in.Point, in.Body)
 		}),
 		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
@@ -119,9 +123,13 @@ func pointRoutes(b Backend) []*route {
 			return b.Snapshots.PreviewSnapshotDeletion(ctx, in.Group, in.Point)
 		}),
 		progressRoute(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, report); err != nil {
+				return api.Exported{}, err
+			}
 			return b.Exporter.ExportPoint(ctx, in.Group, in.Point, in.Body, report)
 		}),
 		progressRoute(calls.Revert, func(ctx context.Context, in calls.RevertIn, report func(api.Progress)) (api.Revert, error) {
+			copyTime(in.Point, &in.Time)
 			switch {
 			case in.AllVolumes == (in.Volume != ""):
 				return api.Revert{}, fmt.Errorf("%w: give either volume or all_volumes", api.ErrInvalid)

@@ -17,9 +17,12 @@ type MachineRestorer interface {
 	PrepareRescue(ctx context.Context, machine string, in api.MachineRestore, report func(api.Progress)) (api.MachineRestored, error)
 }
 
-func restoreRoutes(b MachineRestorer) []*route {
+func restoreRoutes(b MachineRestorer, labels pointLabels) []*route {
 	return []*route{
 		progressRoute(calls.RestoreMachine, func(ctx context.Context, in calls.RestoreMachineIn, report func(api.Progress)) (api.MachineRestored, error) {
+			if err := labels.resolve(ctx, in.Machine, &in.Body.Point, report); err != nil {
+				return api.MachineRestored{}, err
+			}
 			if in.Rescue {
 				return b.PrepareRescue(ctx, in.Machine, in.Body, report)
 			}

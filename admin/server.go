@@ -116,10 +116,11 @@ func New(opt Options) (*Server, error) {
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobService{s.jobs, s.status, opt.SystemSocket != ""}
 	system := systemService{opt.SystemSocket, s.status, opt.Endpoint}
+	labels := pointLabels{b}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
-		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements), vmRoutes(b.VMs), restoreRoutes(b.Restorer), planRoutes(b), pairRoutes(b.Pair, s.jobs),
+		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements, labels), vmRoutes(b.VMs), restoreRoutes(b.Restorer, labels), planRoutes(b), pairRoutes(b.Pair, s.jobs),
 		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds), system.routes(),
-		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
+		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones, labels), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
 		archiveRoutes(b, opt.EventLog, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.EventLog, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err

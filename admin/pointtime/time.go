@@ -91,6 +91,18 @@ func Parse(text string, now time.Time) (time.Time, error) {
 	return parseAbsolute(strings.ToUpper(text), now)
 }
 
+// ParseAbsolute reads a time that has a date and a zone, and so means the same everywhere and on
+// every day. It does not accept digits alone, which are the number of a point.
+func ParseAbsolute(text string) (_ time.Time, ok bool) {
+	if strings.Trim(text, "0123456789") == "" {
+		return time.Time{}, false
+	}
+
+	here, hereErr := Parse(text, time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
+	there, thereErr := Parse(text, time.Date(2011, 1, 1, 0, 0, 0, 0, time.FixedZone("", 3600)))
+	return here, hereErr == nil && thereErr == nil && here.Equal(there)
+}
+
 // sinceEpoch converts the digits of the seconds since 1970, and those of their fraction.
 func sinceEpoch(whole, fraction string) time.Time {
 	seconds, _ := strconv.ParseInt(whole, 10, 64) // the pattern ensures numbers

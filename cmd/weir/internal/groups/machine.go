@@ -65,7 +65,7 @@ func groupMachine(r *cli.Remote) *cobra.Command {
 	f.StringVar(&o.from, "from", "", "set the definition from `FILE`, or from the standard input with -")
 	f.StringArrayVar(&o.disks, "disk", nil, "`DEVICE=VOLUME`: the volume that holds a disk of the file, or none; the device nvram is the UEFI variables")
 	f.BoolVar(&o.dryRun, "dry-run", false, "only show what --from would store")
-	f.StringVar(&o.point, "point", "", "show the definition of the recovery point with this name or number (`POINT`)")
+	f.StringVar(&o.point, "point", "", "show the definition of the recovery point with this name or number, or of this time (`POINT`)")
 	c.MarkFlagsMutuallyExclusive("from", "point")
 	return c
 }
@@ -77,7 +77,12 @@ func (o *machineOptions) run(c *cobra.Command, d *client.Client, args []string) 
 	}
 
 	if o.from == "" {
-		out.Machine, err = d.Machine(c.Context(), api.MachineRequest{Group: group, Point: o.point})
+		point, err := lookup.PointOfGroup(c, d, group, o.point)
+		if err != nil {
+			return out, err
+		}
+
+		out.Machine, err = d.Machine(c.Context(), api.MachineRequest{Group: group, Point: point})
 		return out, err
 	}
 

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,6 +57,65 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 
 	p.Journal = nil
 	return p, err
+}
+
+// PointOfGroup replaces a time by the label of the point that it selects, unless a point has that
+// name or end. It returns any other text unchanged.
+func PointOfGroup(c *cobra.Command, d *client.Client, group, point string) (string, error) {
+	if !looksLikeTime(point) {
+		return point, nil
+	}
+	if _, err := d.Snapshot(c.Context(), group, point); !errors.Is(err, api.ErrNotFound) {
+		return point, err
+	}
+
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return "", err
+	}
+
+	var found Found
+	if found.Asked, err = Time(st, point); err != nil {
+		return "", err
+	}
+	if found.Snapshot, err = PointAt(c, d, group, found.Asked); err != nil {
+		return "", err
+	}
+	found.ReportChoice(c)
+
+	// The end is the better label if it is unambiguous, because it is also valid in an iSCSI name.
+	end := strconv.FormatUint(found.Snapshot.Point.End, 10)
+	if p, err := d.Snapshot(c.Context(), group, end); err == nil && p.Point.Digest == found.Snapshot.Point.Digest {
+		return end, nil
+	}
+	return d.ExactLabel(c.Context(), group, found.Snapshot)
+}
+
+func looksLikeTime(point string) bool {
+	_, err := pointtime.Parse(point, time.Now())
+	return !errors.Is(err, pointtime.ErrNoTime)
+}
+
+// Export replaces VOLUME@TIME by the name of the export of that point, unless a clone or a snapshot
+// has that name. It returns any other text unchanged.
+func Export(c *cobra.Command, d *client.Client, export string) (string, error) {
+	volume, point, _ := strings.Cut(export, "@")
+	if !looksLikeTime(point) {
+		return export, nil
+	}
+
+	clones, err := d.Clones(c.Context())
+	if err != nil || slices.ContainsFunc(clones, func(clone api.Clone) bool { return clone.Name == point }) {
+		return export, err
+	}
+
+	group, err := GroupOfVolume(c.Context(), d, volume, "")
+	if err != nil {
+		return "", err
+	}
+
+	point, err = PointOfGroup(c, d, group, point)
+	return volume + "@" + point, err
 }
 
 // storedAt is PointAt for a point that must already be stored.

@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
@@ -108,6 +109,11 @@ func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (er
 			if err == nil && f.address == "" {
 				err = api.Advise(fmt.Errorf("%w: the NBD server is disabled", api.ErrConflict), "start the gateway with --nbd")
 			}
+			if err != nil {
+				return err
+			}
+
+			f.Export, err = lookup.Export(c, d, volume)
 			return err
 		})
 		if err != nil {
@@ -184,7 +190,12 @@ func detachCommand() *cobra.Command {
 
 // attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
 func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.AttachSteps, error) {
-	volume, point, isPoint := strings.Cut(args[0], "@")
+	export, err := lookup.Export(c, d, args[0])
+	if err != nil {
+		return api.AttachSteps{}, err
+	}
+
+	volume, point, isPoint := strings.Cut(export, "@")
 	steps, stepsErr := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume})
 	if stepsErr == nil && !isPoint {
 		return steps, nil
@@ -203,17 +214,17 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
 	if !isPoint {
-		return hostconfig.AttachVolume(args[0], v, access), nil
+		return hostconfig.AttachVolume(export, v, access), nil
 	}
 
 	clones, err := d.Clones(c.Context())
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
-	if isWritableClone(clones, args[0]) {
-		return hostconfig.AttachWritableClone(args[0], appliance.PointInTarget(point), v, access), nil
+	if isWritableClone(clones, export) {
+		return hostconfig.AttachWritableClone(export, appliance.PointInTarget(point), v, access), nil
 	}
-	return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+	return hostconfig.AttachPoint(export, appliance.PointInTarget(point), v, access), nil
 }
 
 // isWritableClone reports whether one of the clones serves the export, and accepts writes.
