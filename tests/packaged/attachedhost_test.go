@@ -169,6 +169,7 @@ func (a *attachedHost) attach(export string, p protocol) (detach []string) {
 	}
 
 	last := recipes[len(recipes)-1]
+	a.host.run("printf '# a last line without its end' >>/etc/fstab")
 	a.host.runPrinted(slices.Concat(last.Format, last.Mount))
 	return last.Detach
 }

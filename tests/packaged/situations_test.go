@@ -33,6 +33,7 @@ var situations = []situation{
 	{"points", false, restartWithClone},
 	{"away", false, powerOffWithoutGateway},
 	{"late", false, bootBeforeGateway},
+	{"detach", false, detachWhileMountedElsewhere},
 	{"local", true, powerOffWithOwnGateway},
 }
 
@@ -191,4 +192,29 @@ func restartWithClone(a *attachedHost) {
 	if sessions := a.gateway.run("weir session list"); strings.Contains(sessions, "@") {
 		a.t.Error("the host has attached a point or a clone at its boot")
 	}
+}
+
+// detachWhileMountedElsewhere runs the printed steps that detach a volume, first while it has
+// another mount point than the printed one. They must then change nothing.
+func detachWhileMountedElsewhere(a *attachedHost) {
+	a.awaitMounts()
+	a.host.run(a.forEach("umount /mnt/%[1]s; mkdir -p /srv/%[1]s; mount $(grep ' /mnt/%[1]s ' /etc/fstab | cut -d ' ' -f 1) /srv/%[1]s"))
+
+	for _, p := range a.protocols {
+		recipes := a.recipes(p.name, p)
+		detach := recipes[len(recipes)-1].Detach
+
+		a.host.run(fmt.Sprintf("echo cached >/srv/%s/unsynced; cp /etc/fstab /run/fstab", p.name))
+		out, err := a.host.try("set +o pipefail\n" + strings.Join(detach, "\n"))
+		if err == nil {
+			a.t.Fatalf("%s: the steps have detached a mounted volume:\n%s", p.name, out)
+		}
+		a.host.run(fmt.Sprintf("cmp /etc/fstab /run/fstab; sync /srv/%[1]s/unsynced; umount /srv/%[1]s", p.name))
+
+		a.host.runPrinted(detach)
+		a.host.run(fmt.Sprintf("if grep ' /mnt/%s ' /etc/fstab; then exit 1; fi", p.name))
+	}
+
+	a.gateway.run(a.forEach(`weir snapshot create %[1]s@detached-%[1]s; weir snapshot export %[1]s@detached-%[1]s /root/image
+		debugfs -R "cat /unsynced" /root/image | grep -x cached; rm /root/image`))
 }

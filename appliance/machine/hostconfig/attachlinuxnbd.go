@@ -24,7 +24,8 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	r := api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD, with Weir's package installed, as root; the disk is " + disk}
 	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+a.export, "GATEWAY="+gateway) + " > " + settings}
 	force := shell.Join("weir", "volume", "detach", "--force", disk) // ends the requests that wait for the gateway
-	r.Detach = []string{"# If the gateway is lost, remove the # from the next line.", "# " + force, "umount " + dir}
+	r.Detach = []string{"# If the gateway is lost, remove the # from the next line.", "# " + force}
+	release := a.unmount(dir) + " && " + isNotMounted(disk)
 	start := []string{
 		"# The last command waits for the gateway. If it does not return, this shows why in another terminal:",
 		"#   journalctl -u " + unit,
@@ -34,10 +35,7 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	if a.isPoint { // it may be gone at the next boot
 		r.Lines = append(r.Lines, start...)
 		r.Mount = a.mountPoint("disk="+disk, dir)
-		if a.readOnly {
-			r.Detach = append(r.Detach, a.removeOverlay())
-		}
-		r.Detach = append(r.Detach, "systemctl stop "+unit, "rm "+settings)
+		r.Detach = append(r.Detach, a.ifReleased(release, []string{"systemctl stop " + unit, "rm " + settings})...)
 		return r
 	}
 
@@ -51,6 +49,7 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	entry := disk + " " + dir + " auto _netdev,nofail,x-systemd.after=" + unit + ".service 0 0"
 	entryPattern := "^" + strings.ReplaceAll(disk, ".", `\.`) + " "
 	r.Mount = []string{
+		endFstabLine,
 		"grep -qs " + shell.Word(entryPattern) + " /etc/fstab || echo " + shell.Word(entry) + " >> /etc/fstab",
 		"systemctl daemon-reload",
 		"mkdir -p " + dir + " && mount " + dir,
@@ -61,11 +60,12 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 		return r
 	}
 
-	r.Detach = append(r.Detach,
-		"systemctl disable --now "+unit,
-		"sed -i "+shell.Word(`\|`+entryPattern+"|d")+" /etc/fstab",
+	removeUnit := []string{
+		"systemctl disable --now " + unit,
+		"sed -i " + shell.Word(`\|`+entryPattern+"|d") + " /etc/fstab",
 		"systemctl daemon-reload",
-		"rm "+settings)
-
+		"rm " + settings,
+	}
+	r.Detach = append(r.Detach, a.ifReleased(release, removeUnit)...)
 	return r
 }

@@ -1,11 +1,15 @@
 package hostconfig
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/shell"
 )
+
+// endFstabLine ends the last line of /etc/fstab, so that a new entry does not become a part of it.
+const endFstabLine = `[ ! -s /etc/fstab ] || [ -z "$(tail -c 1 /etc/fstab)" ] || echo >> /etc/fstab`
 
 // scsiDisk says how a Linux host finds a volume that it has attached over iSCSI.
 type scsiDisk struct {
@@ -33,6 +37,7 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 		d.find,
 		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") +
 			` -samefile "$disk" | head -n 1)`,
+		endFstabLine,
 		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" ` + shell.Word(entry) + " >> /etc/fstab",
 		withSystemd("systemctl daemon-reload"),
 		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; ` +
@@ -69,6 +74,41 @@ func (a *attachment) overlayName() string {
 // removeOverlay returns a command that succeeds if that device does not exist any more.
 func (a *attachment) removeOverlay() string {
 	return "{ [ ! -e /dev/mapper/" + a.overlayName() + " ] || dmsetup remove --retry " + a.overlayName() + "; }"
+}
+
+// unmount returns a command that succeeds if nothing is mounted at dir any more.
+func (a *attachment) unmount(dir string) string {
+	command := "{ ! grep -qF " + shell.Word(" "+dir+" ") + " /proc/mounts || umount " + shell.Word(dir) + "; }"
+	if a.readOnly {
+		command += " && " + a.removeOverlay()
+	}
+	return command
+}
+
+// isNotMounted returns a command that prints the mount points on some devices and on those that are
+// built on them, and succeeds if there are none. The user may have changed the printed mount point.
+func isNotMounted(devices string) string {
+	return "! lsblk -nro MOUNTPOINT " + devices + " 2>/dev/null | grep ."
+}
+
+// ifReleased returns commands that detach a disk only if the command release succeeds. Detaching a
+// mounted disk loses its cached writes, and a host that is half detached does not unmount it safely
+// at a shutdown.
+func (a *attachment) ifReleased(release string, detach []string) []string {
+	const refusal = "The disk is still in use, so it stays attached. Unmount it, and repeat these commands."
+	return slices.Concat(
+		[]string{a.otherMountsNote(), "if " + release + "; then"},
+		detach,
+		[]string{"else echo " + shell.Word(refusal) + " >&2; false; fi"})
+}
+
+func (a *attachment) otherMountsNote() string {
+	if a.outdated {
+		return "# Requests now fail. Stop the programs that use the disk. " +
+			"If it is mounted elsewhere or has active LVM volumes, release those."
+	}
+	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. " +
+		"Remove your own lines for it from /etc/fstab."
 }
 
 // removeFstabEntry returns the commands that remove the line that addFileSystem has added. The

@@ -2,7 +2,6 @@ package hostconfig
 
 import (
 	"net/url"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/shell"
@@ -49,17 +48,24 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
 	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-"})
 
-	logout := iscsiNodes(iqn) + " --logout"
-	deleteRecords := iscsiNodes(iqn) + " -o delete"
+	unmount := a.unmount("/mnt/" + a.export)
 	if a.outdated { // the logout fails the requests for which umount would wait
-		r.Detach = []string{stopLoginUnit(iqn), logout, deleteRecords, a.otherMountsNote(), a.unmount()}
+		r.Detach = append(a.removeLogin(iqn), a.otherMountsNote(), unmount)
 		return r
 	}
 
-	r.Detach = []string{stopLoginUnit(iqn), a.otherMountsNote(), a.unmount() + " && " + logout, deleteRecords}
-	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
+	r.Detach = a.ifReleased(unmount+" && "+isNotMounted(allPaths(iqn)), a.removeLogin(iqn))
 	return r
 }
+
+// removeLogin returns the commands that log out of a target, and keep the host from logging in again.
+func (a *attachment) removeLogin(iqn string) []string {
+	commands := []string{stopLoginUnit(iqn), iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete"}
+	return append(commands, a.removeFstabEntry(iqn)...)
+}
+
+// allPaths returns a shell pattern for the devices of a target at all addresses.
+func allPaths(iqn string) string { return "/dev/disk/by-path/*-iscsi-" + shell.Word(iqn) + "-lun-0" }
 
 // iscsiNodes returns the start of a command for the records of a target at all addresses.
 func iscsiNodes(iqn string) string { return "iscsiadm -m node -T " + shell.Word(iqn) }
@@ -69,25 +75,6 @@ func iscsiNodes(iqn string) string { return "iscsiadm -m node -T " + shell.Word(
 func awaitPath(variable, iqn string, u *url.URL) string {
 	link := "/dev/disk/by-path/ip-" + u.Hostname() + ":" + u.Port() + "-iscsi-" + iqn + "-lun-0"
 	return variable + "=" + shell.Word(link) + `; for i in $(seq 60); do [ -e "$` + variable + `" ] || sleep 1; done`
-}
-
-// unmount returns a command that succeeds if nothing is mounted any more where addFileSystem mounts
-// the volume.
-func (a *attachment) unmount() string {
-	dir := shell.Word("/mnt/" + a.export)
-	command := "{ ! grep -qF " + shell.Word(" /mnt/"+a.export+" ") + " /proc/mounts || umount " + dir + "; }"
-	if a.readOnly {
-		command += " && " + a.removeOverlay()
-	}
-	return command
-}
-
-func (a *attachment) otherMountsNote() string {
-	if a.outdated {
-		return "# Requests now fail. Stop the programs that use the disk. If it is mounted elsewhere or has active LVM volumes, release those."
-	}
-	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. " +
-		"Remove your own lines for it from /etc/fstab."
 }
 
 // multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
@@ -112,10 +99,10 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 		"multipathd reconfigure",
 	}
 
-	anyPath := `"$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`
+	anyPath := `"$(realpath ` + allPaths(iqn) + ` | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
 	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPrefix: "dm-uuid-mpath-"})
-	r.Detach = []string{stopLoginUnit(iqn), findMap}
+	r.Detach = []string{findMap}
 
 	if a.outdated {
 		r.Detach = append(r.Detach, `multipathd disablequeueing map "$map"`)
@@ -124,9 +111,7 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 	// A map that is still in use cannot be removed. It would accept the volume at another gateway
 	// as a new path, under an old cache. The logout therefore depends on the steps before it.
 	const removeMap = `{ [ -z "$map" ] || multipath -R 5 -f "$map"; }`
-	logout := iscsiNodes(iqn) + " --logout"
-	release := strings.Join([]string{a.unmount(), removeMap, logout}, " && ")
-	r.Detach = append(r.Detach, a.otherMountsNote(), release, iscsiNodes(iqn)+" -o delete")
-	r.Detach = append(r.Detach, a.removeFstabEntry(iqn)...)
+	release := a.unmount("/mnt/"+a.export) + " && " + removeMap
+	r.Detach = append(r.Detach, a.ifReleased(release, a.removeLogin(iqn))...)
 	return r
 }
