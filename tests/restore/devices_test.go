@@ -64,10 +64,22 @@ func TestDisksOfAServer(t *testing.T) {
 	}
 
 	expect(true, "^new$", "snapshot", "get", "db@good", "/srv/orders", "--out", "-")
-	expect(true, "^/srv/orders has not been deleted", "snapshot", "find", "db", "srv/orders")
 	serve := expect(false, "snapshot serve .*", "snapshot", "get", "db@good", "/nfs/file", "--out", "-")
 	expect(true, "db-sdb@files", strings.Fields(serve)...)
 	s.weir("clone", "delete", "files")
+
+	// The search follows the machine's mounts to the disk on which the file was lost.
+	expect(true, "^/srv/orders has not been deleted", "snapshot", "find", "db", "srv/orders")
+	sh("cp sdb emptied; mkfs.ext4 -F -L sdb -E offset=1048576 emptied 2M")
+	second := fmt.Sprint("db-sda@", s.sendServer(sda, content("emptied")))
+	testenv.Eventually(t, "the second point is committed", func() error {
+		_, err := s.try(s.gateway, "snapshot", "ls", second)
+		return err
+	})
+
+	get := expect(true, "weir snapshot get .*", "snapshot", "find", "db", "srv/orders")
+	words := strings.Split(strings.TrimSpace(sh("printf '%s\\n' "+get)), "\n")
+	expect(true, "^new$", append(words[1:], "--out", "-")...)
 
 	to := func(device, flag string) []string {
 		return []string{"restore", "db", "--at", "good", flag, "--disk", "sda=" + filepath.Join(dir, device)}
