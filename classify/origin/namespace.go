@@ -63,6 +63,10 @@ func (f *Files) Absolute(p string) string {
 			return label + "/" + strings.TrimPrefix(rest, "/")
 		}
 	}
+
+	if f.SeveralSystems() { // p may be meant as a logical volume, and no path starts with a slash
+		return p
+	}
 	return "/" + strings.TrimPrefix(p, "/")
 }
 

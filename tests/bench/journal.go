@@ -185,24 +185,32 @@ func (s databaseSites) timeAssembly(ctx context.Context, at time.Time) (float64,
 // journalSearch assembles the end first, because a later point does not shorten a replay.
 func journalSearch(ctx context.Context, o options) (rows [][]string, err error) {
 	err = withJournalRun(ctx, o, 1, func(s databaseSites, r journalRun) error {
-		assembly, err := s.timeAssembly(ctx, r.lastSecond)
+		var assembly float64
+		assemblyWork, err := s.nodeTime(func() (err error) {
+			assembly, err = s.timeAssembly(ctx, r.lastSecond)
+			return err
+		})
 		if err != nil {
 			return err
 		}
 
 		began := time.Now()
-		result, err := client.Do(ctx, s.gateway.Client, calls.FindFile, calls.FindFileIn{Group: "main", Path: deletedFile})
+		searchWork, err := s.nodeTime(func() error {
+			result, err := client.Do(ctx, s.gateway.Client, calls.FindFile, calls.FindFileIn{Group: "main", Path: deletedFile})
+			if err == nil && result.Found == nil {
+				return errors.New("the search has found no deletion")
+			}
+			return err
+		})
 		if err != nil {
 			return err
-		}
-		if result.Found == nil {
-			return errors.New("the search has found no deletion")
 		}
 
 		search := time.Since(began).Seconds()
 		rows = [][]string{
 			{"finding a deletion, s", fmt.Sprintf("%.1f", search)},
 			{"that time ÷ assembling one of the last seconds", fmt.Sprintf("%.2f", search/assembly)},
+			{"the same ratio for the node's processor time", fmt.Sprintf("%.2f", searchWork.Seconds()/assemblyWork.Seconds())},
 		}
 
 		return nil
