@@ -99,9 +99,13 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
 			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
 				return err
 			}
+
 			c, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
@@ -109,6 +113,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
 			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
 				return err
 			}
