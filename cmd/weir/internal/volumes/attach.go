@@ -195,12 +195,13 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 		return api.AttachSteps{}, err
 	}
 
-	volume, point, isPoint := strings.Cut(export, "@")
-	steps, stepsErr := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume})
-	if stepsErr == nil && !isPoint {
+	// The daemon has the steps for a volume or a clone, which its pages show too.
+	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: export}); err == nil {
 		return steps, nil
 	}
 
+	// The steps for a point, and all steps for an older daemon, follow from the volume.
+	volume, point, isPoint := strings.Cut(export, "@")
 	v, err := d.Volume(c.Context(), volume)
 	if err != nil {
 		return api.AttachSteps{}, err
@@ -210,33 +211,14 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
-	if stepsErr == nil { // older daemons lack the call
-		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
-	}
 	if !isPoint {
 		return hostconfig.AttachVolume(export, v, access), nil
 	}
 
-	clones, err := d.Clones(c.Context())
-	if err != nil {
-		return api.AttachSteps{}, err
-	}
-	if isWritableClone(clones, export) {
-		return hostconfig.AttachWritableClone(export, appliance.PointInTarget(point), v, access), nil
+	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume}); err == nil {
+		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
 	return hostconfig.AttachPoint(export, appliance.PointInTarget(point), v, access), nil
-}
-
-// isWritableClone reports whether one of the clones serves the export, and accepts writes.
-func isWritableClone(clones []api.Clone, export string) bool {
-	for _, clone := range clones {
-		for _, v := range clone.Volumes {
-			if v.Export == export {
-				return !clone.ReadOnly
-			}
-		}
-	}
-	return false
 }
 
 func showInstructions(p *output.Printer, in api.AttachSteps) {
