@@ -71,8 +71,6 @@ func (s *Site) functions() template.FuncMap {
 		"word":          shell.Word,
 		"query":         url.QueryEscape,
 		"join":          strings.Join,
-		"add":           func(a, b float64) float64 { return a + b },
-		"sub":           func(a, b float64) float64 { return a - b },
 		"dict":          dict,
 		"difference":    func(a, b int64) int64 { return a - b },
 		"add1":          func(n int) int { return n + 1 },
