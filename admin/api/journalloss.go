@@ -59,6 +59,12 @@ func (l JournalLoss) Text(group string) string {
 	if !l.From.IsZero() {
 		period = fmt.Sprintf(" between %s and %s", TimeText(l.From), TimeText(l.Until))
 	}
-	return fmt.Sprintf("node %s has removed a part of the journal of group %s%s, because %s",
-		l.Node, group, period, cmp.Or(lossReasons[l.Cause], l.Cause))
+
+	did := "removed"
+	if l.Cause == LossSpace {
+		did = "removed or not recorded"
+	}
+
+	return fmt.Sprintf("node %s has %s a part of the journal of group %s%s, because %s",
+		l.Node, did, group, period, cmp.Or(lossReasons[l.Cause], l.Cause))
 }

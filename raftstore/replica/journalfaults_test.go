@@ -94,6 +94,8 @@ func TestJournalDamageSweep(t *testing.T) {
 	}
 
 	for name, damage := range damages {
+		t.Run(name+" losses", func(t *testing.T) { checkDamagedLosses(t, damage) })
+
 		for file := range 2 {
 			for _, scrubFirst := range []bool{false, true} {
 				t.Run(fmt.Sprint(name, file, scrubFirst), func(t *testing.T) {
@@ -138,6 +140,35 @@ func TestJournalDamageSweep(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// checkDamagedLosses damages the file of the losses. That costs no point, invents no loss, and does
+// not keep a later loss from being saved.
+func checkDamagedLosses(t *testing.T, damage func([]byte) []byte) {
+	j := newJournaled(t, vfs.NewMem(), 63, nil)
+	all := j.history(9)
+	j.Delete(j.src.group, 1)
+	j.close()
+
+	path := j.fs.PathJoin(j.opt.Dir, "journal", "losses")
+	b := damage(j.readFile(path))
+	j.must(j.fs.Remove(path))
+	if b != nil {
+		j.must(durable.WriteFile(j.fs, path, "temporary", b))
+	}
+
+	j.open()
+	j.keep(j.src, all[8])
+	if j.find(all[7]) != all[7] || len(j.lossCauses()) > 0 {
+		t.Fatalf("a point is gone, or the losses are %v", j.lossCauses())
+	}
+
+	j.journal.Trim(j.src.group, JournalTrim{Unretained: true, Through: 9})
+	j.close()
+	j.open()
+	if causes := j.lossCauses(); len(causes) != 1 {
+		t.Errorf("after a further removal, the losses are %v", causes)
 	}
 }
 

@@ -167,3 +167,37 @@ func TestLargestJournalYieldsAfterTheAlert(t *testing.T) {
 		t.Errorf("the large journal has %+v", after)
 	}
 }
+
+// The points that a nearly full node does not record are a loss, even if the group has no segment.
+// Only the start and the end of the shortage are announced.
+func TestUnrecordedPointsAreALoss(t *testing.T) {
+	var free atomic.Uint64
+	free.Store(100 << 20)
+	j := newJournaled(t, &shrinkingDisk{FS: vfs.NewMem(), free: free.Load}, 74, func(o *Options) {
+		o.ReserveBytes = 64 << 20
+	})
+	j.journal.FreeSpace(time.Now())
+
+	loss := func() journal.Loss {
+		t.Helper()
+		if causes := j.lossCauses(); !slices.Equal(causes, []journal.Cause{journal.CauseSpace}) {
+			t.Fatalf("the losses are %v", causes)
+		}
+		return j.JournalUsage(j.src.group).Losses[0]
+	}
+
+	j.commits(2)
+	first := loss()
+	j.commits(3)
+	if got := loss(); got.Time != first.Time || got.From != first.From || got.Until != j.now.UnixNano() {
+		t.Errorf("the loss %+v has become %+v", first, got)
+	}
+
+	free.Store(1 << 39)
+	j.journal.FreeSpace(time.Now())
+	j.close()
+	j.open()
+	if got := loss(); got.Time == first.Time || got.Until != j.now.UnixNano() {
+		t.Errorf("after the shortage and a restart, the loss %+v has become %+v", first, got)
+	}
+}

@@ -2,7 +2,6 @@ package points
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -88,21 +87,25 @@ func (s *Catalog) expireInJournal(ctx context.Context, id ident.GroupID, deleted
 	return err != nil || removed.GetProtected(), err
 }
 
-// reportJournalLosses publishes an event for each removal that is new since the status before,
-// which is nil after a start. Of the removals before a start, only those that still matter are
-// repeated.
-func reportJournalLosses(group string, before, now *rpc.Kept, event func(level, kind, text string)) {
-	for _, loss := range now.GetJournalLosses() {
-		known := slices.ContainsFunc(before.GetJournalLosses(), func(old *rpc.JournalLoss) bool {
-			return old.GetNode() == loss.GetNode() && old.GetCause() == loss.GetCause() && old.GetTime() == loss.GetTime()
-		})
+// lossWatch holds the time of the latest reported removal from each journal. It outlasts the
+// absence of a node, whose losses are missing from the status meanwhile.
+type lossWatch map[lossKey]int64
 
-		text := describe.JournalLoss(loss).Text(group)
+type lossKey struct{ group, node, cause string }
+
+// look publishes an event for each new removal from a group's journals. Those before started, the
+// start of this process by the cluster's clock, are not repeated; the alert still shows them.
+func (w lossWatch) look(g *rpc.GroupStatus, started time.Time, event func(level, kind, text string)) {
+	for _, loss := range g.GetKept().GetJournalLosses() {
+		key := lossKey{string(g.GetGroup()), loss.GetNode(), loss.GetCause()}
+		known := w[key] == loss.GetTime() || loss.GetTime() < started.UnixNano()
+		w[key] = loss.GetTime()
+
+		text := describe.JournalLoss(loss).Text(g.GetGatewayName() + "/" + g.GetName())
 		switch {
 		case known:
 		case describe.ShortensJournal(loss):
 			event("warning", "journal.shortened", text)
-		case before == nil:
 		case loss.GetElsewhere():
 			event("info", "journal.shortened", text+"; another node still has that part")
 		default:

@@ -3,6 +3,7 @@ package points
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -100,6 +101,7 @@ func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 // of the minimum retention, and attempts to evade it.
 func (s *Policies) QuotaWatcher() func() {
 	full, kept, minimum, clocks := map[ident.UUID]bool{}, retentionWatch{}, minimumWatch{}, clockWatch{}
+	losses := lossWatch{}
 	return func() {
 		if s.proc.Phase() == api.HealthStarting {
 			return
@@ -112,6 +114,7 @@ func (s *Policies) QuotaWatcher() func() {
 		}
 
 		own := s.groups.ByID()
+		started := s.cluster.Now().Add(-time.Since(s.proc.Started))
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())
 			if err != nil || s.proc.HasGateway() && own[id] == nil {
@@ -120,6 +123,7 @@ func (s *Policies) QuotaWatcher() func() {
 
 			event := s.proc.EventsOf(g.GetName())
 			kept.look(g, event)
+			losses.look(g, started, event)
 
 			q := describe.Quota(g)
 			switch was := full[id]; {

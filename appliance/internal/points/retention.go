@@ -208,7 +208,6 @@ func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text st
 		event("info", "lock.set", fmt.Sprintf("group %s has %s", name, now.LockText()))
 	}
 
-	reportJournalLosses(name, before, g.GetKept(), event)
 	if r := g.GetKept().GetRefused(); r != nil && r.GetTime() != before.GetRefused().GetTime() {
 		event("error", "deletion.refused", now.Refused.Text(name))
 	}

@@ -42,8 +42,7 @@ type Packs struct {
 // pass the result to Append, or call its Discard.
 func (j *Journal) Collect(e group.Entry) *Packs {
 	c := e.Commit
-	inFirstSync := slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Partial })
-	if e.Time == 0 || c.IsResync() || inFirstSync || j.opt.Policy(c.Group).Length == 0 {
+	if e.Time == 0 || isSync(c) || j.opt.Policy(c.Group).Length == 0 {
 		return nil
 	}
 
@@ -57,6 +56,11 @@ func (j *Journal) Collect(e group.Entry) *Packs {
 
 	j.reserved += bytes
 	return &Packs{j: j, reserved: bytes}
+}
+
+// isSync reports whether a commit belongs to a first sync or a resync, which no journal replays.
+func isSync(c *chain.Commit) bool {
+	return c.IsResync() || slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Partial })
 }
 
 // Add copies the next pack. A commit with a bulk pack is not kept, because writing a burst twice
@@ -96,11 +100,14 @@ func (j *Journal) enqueuePoint(g *group.Group, e group.Entry, base *store.Point,
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
+	h := j.historyLocked(g)
+	if j.short && !isSync(e.Commit) {
+		j.recordSkippedLocked(h, e)
+	}
 	if j.short || len(j.tasks) >= queueTasksMax {
 		return false
 	}
 
-	h := j.historyLocked(g)
 	replayable := packs != nil && !packs.bulk
 
 	// A new hour gets a new segment, whose base is the point that an hourly rule keeps anyway.

@@ -65,6 +65,7 @@ func (j *Journal) Close() {
 		if seg := h.tail.segment; seg != nil && !seg.failed {
 			j.enqueueLocked(func() error { return j.sync(seg) })
 		}
+		j.unsaved = j.unsaved || h.skipping
 	}
 	j.enqueueLocked(j.saveLosses)
 	j.mu.Unlock()

@@ -67,6 +67,7 @@ type history struct {
 	segments []*segment // oldest first
 	tail     tail
 	losses   []Loss          // at most one for each cause
+	skipping bool            // the present shortage of space has cost a point
 	deleted  map[uint64]bool // points that were deleted by request since Load; their records may not be written yet
 }
 

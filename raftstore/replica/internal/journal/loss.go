@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -36,8 +37,9 @@ var causeNames = []string{"rule", "space", "quota", "damage", "deletion", "thinn
 // String returns the name that the status has for the cause.
 func (c Cause) String() string { return causeNames[c] }
 
-// Loss sums up the segments of a group that were removed early for one cause. It is kept until the
-// rule would have removed all of them. Times are Unix nanoseconds.
+// Loss sums up the segments of a group that were removed early for one cause. That of CauseSpace
+// includes the points that were not recorded. It is kept until the rule would have removed all of
+// them. Times are Unix nanoseconds.
 type Loss struct {
 	Cause       Cause
 	Time        int64  // of the latest removal, on the system's clock
@@ -73,24 +75,70 @@ func (j *Journal) removeLocked(h *history, cause Cause, matches func(*segment) b
 }
 
 func (j *Journal) recordLossLocked(h *history, cause Cause, removed []*segment) {
+	loss := h.loss(cause)
+	for _, seg := range removed {
+		loss.extend(seg.base, seg.first, seg.last)
+	}
+
+	j.s.Opt.Logger.Warn("journal: a part is removed before its time",
+		"group", h.group.ID(), "cause", cause, "segments", len(removed))
+	j.announceLocked(loss)
+}
+
+// recordSkippedLocked adds a point that is not recorded for lack of space to the group's loss. Only
+// the first point of a shortage is announced, and the loss is then saved once a minute.
+func (j *Journal) recordSkippedLocked(h *history, e group.Entry) {
+	loss := h.loss(CauseSpace)
+	newMinute := e.Time/int64(time.Minute) > loss.Until/int64(time.Minute)
+	loss.extend(e.Number-1, e.Time, e.Time)
+
+	if !h.skipping || loss.Time == 0 {
+		h.skipping = true
+		j.s.Opt.Logger.Warn("journal: no points are recorded, because space is short", "group", h.group.ID())
+		j.announceLocked(loss)
+	} else if newMinute {
+		j.queueSaveLocked()
+	}
+}
+
+// endSkippingLocked announces the whole period of the points that a shortage has cost.
+func (j *Journal) endSkippingLocked() {
+	for _, h := range j.byGroup {
+		i := slices.IndexFunc(h.losses, func(l Loss) bool { return l.Cause == CauseSpace })
+		if h.skipping && i >= 0 {
+			j.announceLocked(&h.losses[i])
+		}
+		h.skipping = false
+	}
+}
+
+// loss returns the group's Loss for a cause, and adds it if there is none.
+func (h *history) loss(cause Cause) *Loss {
 	i := slices.IndexFunc(h.losses, func(l Loss) bool { return l.Cause == cause })
 	if i < 0 {
 		i = len(h.losses)
 		h.losses = append(h.losses, Loss{Cause: cause})
 	}
+	return &h.losses[i]
+}
 
-	loss := &h.losses[i]
-	loss.Time = max(time.Now().UnixNano(), loss.Time+1)
-	for _, seg := range removed {
-		if seg.first != 0 {
-			loss.From = min(cmp.Or(loss.From, seg.first), seg.first)
-		}
-		loss.Until = max(loss.Until, seg.last)
-		loss.Base = max(loss.Base, seg.base)
+// extend adds the points after base, whose times are from first to last, or 0 if they are unknown.
+func (l *Loss) extend(base uint64, first, last int64) {
+	if first != 0 {
+		l.From = min(cmp.Or(l.From, first), first)
 	}
+	l.Until = max(l.Until, last)
+	l.Base = max(l.Base, base)
+}
 
-	j.s.Opt.Logger.Warn("journal: a part is removed before its time",
-		"group", h.group.ID(), "cause", cause, "segments", len(removed))
+// announceLocked gives a loss a new time, for which the daemons publish an event, and saves it.
+func (j *Journal) announceLocked(loss *Loss) {
+	loss.Time = max(time.Now().UnixNano(), loss.Time+1)
+	j.queueSaveLocked()
+}
+
+// queueSaveLocked queues the saving of the losses.
+func (j *Journal) queueSaveLocked() {
 	j.unsaved = true
 	j.enqueueLocked(j.saveLosses)
 }
@@ -99,8 +147,7 @@ func (j *Journal) recordLossLocked(h *history, cause Cause, removed []*segment) 
 func (j *Journal) forgetLossesLocked(h *history, matches func(Loss) bool) {
 	if slices.ContainsFunc(h.losses, matches) {
 		h.losses = slices.DeleteFunc(h.losses, matches)
-		j.unsaved = true
-		j.enqueueLocked(j.saveLosses)
+		j.queueSaveLocked()
 	}
 }
 

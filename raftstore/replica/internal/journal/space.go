@@ -113,7 +113,13 @@ func (j *Journal) checkSpace(now time.Time) (short, crowded bool) {
 
 	alerted := !p.alertSince.IsZero() && now.Sub(p.alertSince) >= alertDelay
 	p.crowded = (p.crowded || alerted) && free+p.released < max(size/freeDivisor, alertBelow)
-	j.short = free < min(2*reserve, (reserve+alertBelow)/2)
+
+	short = free < min(2*reserve, (reserve+alertBelow)/2)
+	if j.short && !short {
+		j.endSkippingLocked()
+	}
+
+	j.short = short
 	return j.short, p.crowded
 }
 
