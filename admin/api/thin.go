@@ -14,6 +14,7 @@ type Thinned struct {
 	Unlocked int        `json:"unlocked" doc:"how many of them the minimum retention had locked"`
 	Kept     []Snapshot `json:"kept" doc:"the readable points that stay, oldest first; at most the newest 1000"`
 	OwnLock  int        `json:"own_lock,omitempty" doc:"the number of points that stay because the group has a lock of its own"`
+	InUse    int        `json:"in_use,omitempty" doc:"the number of points that stayed because they are in use; a dry run counts them as deleted"`
 
 	JournalRemoved JournalPart `json:"journal_removed,omitzero" doc:"the part of the journal that was removed, or would be"`
 }

@@ -58,11 +58,14 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 		return api.Thinned{}, apierr.FromCluster(err)
 	}
 
+	done := thinning{deleted: surplus}
 	if !in.DryRun {
-		surplus, err = deleteUnused(ctx, calls, surplus)
+		done = thinning{}
+		err = done.deleteUnused(ctx, calls, surplus)
 	}
 
-	out := describeThinning(group, points, surplus)
+	out := describeThinning(group, points, done.deleted)
+	out.InUse = done.inUse
 	out.OwnLock = ownLock
 	out.JournalRemoved = journalPart(journal)
 	if !in.DryRun && out.Deleted > 0 {
@@ -142,11 +145,17 @@ func isBetterToKeep(p, other *rpc.PointInfo) bool {
 	return p.GetLockedSeconds() > other.GetLockedSeconds()
 }
 
-// deleteUnused deletes those of the points that no pin or standby disk keeps, and returns them. The
-// cluster deletes all points of a call or none, so a refused list is halved.
-func deleteUnused(ctx context.Context, calls rpc.ProviderClient, points []*rpc.PointInfo) ([]*rpc.PointInfo, error) {
+// thinning is the result of deleting the surplus points.
+type thinning struct {
+	deleted []*rpc.PointInfo
+	inUse   int
+}
+
+// deleteUnused deletes those of the points that no pin or standby disk keeps. The cluster deletes
+// all points of a call or none, so a refused list is halved.
+func (t *thinning) deleteUnused(ctx context.Context, calls rpc.ProviderClient, points []*rpc.PointInfo) error {
 	if len(points) == 0 {
-		return nil, nil
+		return nil
 	}
 
 	if len(points) <= cluster.PointsMax {
@@ -157,21 +166,22 @@ func deleteUnused(ctx context.Context, calls rpc.ProviderClient, points []*rpc.P
 
 		switch _, err := calls.DeletePoints(ctx, request); {
 		case err == nil:
-			return points, nil
+			t.deleted = append(t.deleted, points...)
+			return nil
 		case !errors.Is(err, rpc.ErrInUse) && !errors.Is(err, rpc.ErrUnknown):
-			return nil, err
+			return err
+		case len(points) == 1 && errors.Is(err, rpc.ErrInUse):
+			t.inUse++
+			return nil
 		case len(points) == 1:
-			return nil, nil
+			return nil
 		}
 	}
 
-	newer, err := deleteUnused(ctx, calls, points[:len(points)/2])
-	if err != nil {
-		return newer, err
+	if err := t.deleteUnused(ctx, calls, points[:len(points)/2]); err != nil {
+		return err
 	}
-
-	older, err := deleteUnused(ctx, calls, points[len(points)/2:])
-	return slices.Concat(newer, older), err
+	return t.deleteUnused(ctx, calls, points[len(points)/2:])
 }
 
 // describeThinning needs both lists in the same order, newest first.

@@ -1,10 +1,13 @@
 package points
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -55,5 +58,30 @@ func TestSurplusPoints(t *testing.T) {
 		if got := fmt.Sprintf("%s %d", left, ownLock); got != c.want {
 			t.Errorf("%q with %d days: %q, want %q", c.points, c.days, got, c.want)
 		}
+	}
+}
+
+// pinningLeader refuses to delete the points with an odd end.
+type pinningLeader struct{ rpc.ProviderClient }
+
+func (pinningLeader) DeletePoints(_ context.Context, r *rpc.DeletePointsRequest, _ ...grpc.CallOption) (*rpc.DeletePointsReply, error) {
+	for _, p := range r.GetPoints() {
+		if p.GetEnd()%2 == 1 {
+			return nil, rpc.ErrInUse
+		}
+	}
+	return &rpc.DeletePointsReply{}, nil
+}
+
+func TestThinningCountsThePointsInUse(t *testing.T) {
+	var points []*rpc.PointInfo
+	for end := range uint64(5) {
+		points = append(points, &rpc.PointInfo{Point: &rpc.Point{End: end}})
+	}
+
+	var done thinning
+	err := done.deleteUnused(t.Context(), pinningLeader{}, points)
+	if err != nil || len(done.deleted) != 3 || done.inUse != 2 {
+		t.Errorf("%d points are deleted, and %d are in use: %v", len(done.deleted), done.inUse, err)
 	}
 }

@@ -3,6 +3,7 @@ package points
 import (
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -54,6 +55,8 @@ func confirmThinning(c *cobra.Command, preview api.Thinned) bool {
 
 func showThinned(p *output.Printer, t api.Thinned, preview bool) {
 	switch {
+	case t.Deleted == 0 && t.InUse > 0:
+		p.Line("no recovery points of %s were deleted", t.Group)
 	case t.Deleted == 0 && !t.JournalRemoved.IsZero():
 		p.Line("%s has no listed recovery points to thin, but its journal keeps further points", t.Group)
 	case t.Deleted == 0:
@@ -65,6 +68,11 @@ func showThinned(p *output.Printer, t api.Thinned, preview bool) {
 		render.Advice(p, "", api.Step("After an attack, first keep the last good point with", "weir snapshot name VOLUME@END NAME"))
 	default:
 		p.Line("%d recovery points of %s were deleted; the nodes free their space in the background", t.Deleted, t.Group)
+	}
+
+	if t.InUse > 0 {
+		p.Line("%s stayed because of a standby disk, a clone or a reader; a point is in use for up to a minute after an export",
+			english.Plural(t.InUse, "point", ""))
 	}
 
 	showJournalRemoved(p, t.JournalRemoved, preview)
