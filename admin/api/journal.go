@@ -46,6 +46,28 @@ type Coverage struct {
 	State string    `json:"state" enum:"complete,missing,unknown" doc:"complete: nothing changed between the point and the requested time; missing: the point lacks changes from that period"`
 	From  time.Time `json:"from,omitzero" doc:"the point has all changes before this time; absent if it is complete"`
 	Next  time.Time `json:"next,omitzero" doc:"the time of the first point after the requested time; absent: there is none yet"`
+
+	Clock *ClockAhead `json:"gateway_clock,omitempty" doc:"present if the gateway's clock is ahead of the cluster's; the point may then have later changes"`
+}
+
+// ClockAhead says that a gateway's clock was ahead of the cluster's at a point, or is ahead now.
+// Weir cannot know which clock is right.
+type ClockAhead struct {
+	Seconds int64     `json:"ahead_seconds" doc:"at the point, or else at present"`
+	Point   time.Time `json:"point" doc:"the time of the selected point by the gateway's clock"`
+}
+
+// OfFormerGroup returns what remains of c, which may be nil, for a volume that has left the group.
+// That group does not know the volume's later writes, so only a warning about the clocks counts.
+func (c *Coverage) OfFormerGroup() *Coverage {
+	if c == nil || c.Clock == nil {
+		return nil
+	}
+
+	rest := *c
+	rest.State = CoverageUnknown
+	rest.From = c.Point
+	return &rest
 }
 
 // The values of Coverage.State.

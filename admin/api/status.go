@@ -60,6 +60,8 @@ type Status struct {
 	Alerts    []Alert   `json:"alerts" doc:"what is wrong now"`
 	Store     *Store    `json:"store,omitempty" doc:"storage of this process's provider node"`
 
+	ClusterNow time.Time `json:"cluster_now,omitzero" doc:"the present by the cluster's clock, which dates the recovery points"`
+
 	OldestRelease string `json:"oldest_release,omitempty" doc:"the oldest release that can open the data directory"`
 
 	Appliance bool `json:"appliance,omitempty" doc:"the daemon runs on the appliance image, and offers the calls below /system"`
@@ -76,6 +78,15 @@ type Status struct {
 	Failbacks []FailbackRun `json:"failbacks,omitempty" doc:"the failbacks of VMs that are in progress"`
 
 	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`
+}
+
+// ClusterTime returns the time from which a relative time of a recovery point counts. A daemon
+// before release 0.8.0 reports only its own clock.
+func (s Status) ClusterTime() time.Time {
+	if s.ClusterNow.IsZero() {
+		return s.Now
+	}
+	return s.ClusterNow
 }
 
 // Addresses are the addresses that a process listens on, with the actual ports. It is also the

@@ -24,14 +24,38 @@ func Answer(point, asked time.Time, c *api.Coverage) string {
 		return distance(point, asked)
 	}
 
-	text := distance(point, asked)
+	text := distance(point, asked) + missing(c, asked)
+	if warning := ClockWarning(c); warning != "" {
+		text += "; " + warning
+	}
+	return text
+}
+
+// ClockWarning gives the time of the selected point by both clocks if the gateway's is ahead of the
+// cluster's. Otherwise, or if c is nil, it returns "".
+func ClockWarning(c *api.Coverage) string {
+	if c == nil || c.Clock == nil {
+		return ""
+	}
+
+	text := fmt.Sprintf("warning: the gateway's clock is or was %s ahead of the cluster's: "+
+		"the point of %s by the cluster's clock is from %s by the gateway's",
+		time.Duration(c.Clock.Seconds)*time.Second, Zoned(c.Point), Zoned(c.Clock.Point))
+	if c.Clock.Point.After(c.Asked) {
+		text += "; if you meant a time by the gateway's clock, the point is too late, so choose an earlier time"
+	}
+	return text
+}
+
+// missing says which changes the selected point lacks. The result begins with a semicolon.
+func missing(c *api.Coverage, asked time.Time) (text string) {
 	switch c.State {
 	case api.CoverageComplete:
-		return text + "; nothing changed until then"
+		return "; nothing changed until then"
 	case api.CoverageMissing:
-		text += "; changes " + between(c.From, asked) + " are missing"
+		text = "; changes " + between(c.From, asked) + " are missing"
 	default:
-		text += "; Weir cannot tell whether changes " + between(c.From, asked) + " are missing"
+		text = "; Weir cannot tell whether changes " + between(c.From, asked) + " are missing"
 	}
 
 	switch {
@@ -80,6 +104,16 @@ func NotFound(label string) error {
 		return unknownForm(label)
 	}
 	return fmt.Errorf("%w: point %q", api.ErrNotFound, label)
+}
+
+// WithExamples adds the ways to give a point to the error for a point that was not found. It
+// is for commands that accept a time.
+func WithExamples(notFound error) error {
+	if api.ProblemOf(notFound).Action != "" { // it has them, or is about something else, such as the group
+		return notFound
+	}
+	return api.WithAdvice(notFound,
+		api.Step("give a name, a number or a time: "+Forms+"; to see the points, run", "weir snapshot list"))
 }
 
 // unknownForm is a label that is neither the name of a point nor a time.

@@ -106,6 +106,10 @@ func (ps *Points) shiftOf(number uint64) int64 {
 	return 0
 }
 
+// GatewayTime converts the time of the point with the given number to the gateway's clock. For a
+// point that is not kept, the shift may have been dropped, and that of an earlier point applies.
+func (ps *Points) GatewayTime(number uint64, at int64) int64 { return at - ps.shiftOf(number) }
+
 // ClockErrors returns, for each gateway, how far its clock was ahead of the leader's when it
 // committed its newest point.
 func (s *State) ClockErrors() map[string]time.Duration {

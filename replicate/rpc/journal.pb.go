@@ -160,6 +160,7 @@ type JournalPoint struct {
 	ChangedBytes  uint64                 `protobuf:"varint,3,opt,name=changed_bytes,json=changedBytes,proto3" json:"changed_bytes,omitempty"` // the changes that must be replayed
 	EstimateMs    int64                  `protobuf:"varint,4,opt,name=estimate_ms,json=estimateMs,proto3" json:"estimate_ms,omitempty"`       // how long the assembly takes
 	Assembling    bool                   `protobuf:"varint,5,opt,name=assembling,proto3" json:"assembling,omitempty"`                         // the node has begun
+	GatewayTime   int64                  `protobuf:"fixed64,6,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`   // as in PointInfo; only in the leader's FindInJournalReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +228,13 @@ func (x *JournalPoint) GetAssembling() bool {
 		return x.Assembling
 	}
 	return false
+}
+
+func (x *JournalPoint) GetGatewayTime() int64 {
+	if x != nil {
+		return x.GatewayTime
+	}
+	return 0
 }
 
 type FindInJournalReply struct {
@@ -821,7 +829,7 @@ const file_journal_proto_rawDesc = "" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x16\n" +
 	"\x06search\x18\x06 \x01(\fR\x06search\"*\n" +
 	"\x0eEndSearchReply\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"\xa0\x01\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"\xc3\x01\n" +
 	"\fJournalPoint\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12#\n" +
@@ -830,7 +838,8 @@ const file_journal_proto_rawDesc = "" +
 	"estimateMs\x12\x1e\n" +
 	"\n" +
 	"assembling\x18\x05 \x01(\bR\n" +
-	"assembling\"\xb6\x01\n" +
+	"assembling\x12!\n" +
+	"\fgateway_time\x18\x06 \x01(\x10R\vgatewayTime\"\xb6\x01\n" +
 	"\x12FindInJournalReply\x12+\n" +
 	"\x05point\x18\x01 \x01(\v2\x15.weir.v1.JournalPointR\x05point\x12\x1a\n" +
 	"\bunusable\x18\x02 \x01(\tR\bunusable\x12\x18\n" +

@@ -1145,6 +1145,7 @@ type PointInfo struct {
 	PackBytes     uint64                 `protobuf:"varint,7,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	LockedSeconds uint64                 `protobuf:"varint,8,opt,name=locked_seconds,json=lockedSeconds,proto3" json:"locked_seconds,omitempty"` // minimum time for which the point stays locked; 0: not locked
 	MinimumOnly   bool                   `protobuf:"varint,9,opt,name=minimum_only,json=minimumOnly,proto3" json:"minimum_only,omitempty"`       // the point is locked by the cluster's minimum retention, and its group has no lock of its own
+	GatewayTime   int64                  `protobuf:"fixed64,10,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`     // the time by the gateway's clock; 0 from nodes before release 0.8.0
 	Lost          bool                   `protobuf:"varint,30,opt,name=lost,proto3" json:"lost,omitempty"`                                       // no replica stores the point, and none can ingest it
 	Damaged       bool                   `protobuf:"varint,31,opt,name=damaged,proto3" json:"damaged,omitempty"`                                 // on every replica that stores the point, the last scrub found a range that it could not repair
 	Stalled       bool                   `protobuf:"varint,32,opt,name=stalled,proto3" json:"stalled,omitempty"`                                 // the point cannot be read at present; see GroupStatus.stalled
@@ -1243,6 +1244,13 @@ func (x *PointInfo) GetMinimumOnly() bool {
 		return x.MinimumOnly
 	}
 	return false
+}
+
+func (x *PointInfo) GetGatewayTime() int64 {
+	if x != nil {
+		return x.GatewayTime
+	}
+	return 0
 }
 
 func (x *PointInfo) GetLost() bool {
@@ -5491,7 +5499,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x0erecord_version\x18\x04 \x01(\x04R\rrecordVersion\"@\n" +
 	"\x10DeleteGroupReply\x12\x16\n" +
 	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
-	"\x05named\x18\x02 \x01(\x04R\x05named\"\xee\x02\n" +
+	"\x05named\x18\x02 \x01(\x04R\x05named\"\x91\x03\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -5502,7 +5510,9 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"pack_bytes\x18\a \x01(\x04R\tpackBytes\x12%\n" +
 	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\x12!\n" +
-	"\fminimum_only\x18\t \x01(\bR\vminimumOnly\x12\x12\n" +
+	"\fminimum_only\x18\t \x01(\bR\vminimumOnly\x12!\n" +
+	"\fgateway_time\x18\n" +
+	" \x01(\x10R\vgatewayTime\x12\x12\n" +
 	"\x04lost\x18\x1e \x01(\bR\x04lost\x12\x18\n" +
 	"\adamaged\x18\x1f \x01(\bR\adamaged\x12\x18\n" +
 	"\astalled\x18  \x01(\bR\astalled\"\xb1\x01\n" +

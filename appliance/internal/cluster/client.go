@@ -55,6 +55,7 @@ type Client struct {
 		disksAt      time.Time                    // time of the latest poll that returned the disks
 		shipping     lastActivity                 // when the replication connections last received data
 		took         time.Duration                // duration of the latest successful poll
+		leader       leaderClock                  // from the latest poll that a leader has answered
 		groupClients map[*rpc.Client]*rpc.Traffic // the groups' connections, which are kept informed of the nodes' addresses
 		observers    []func()                     // called after each poll
 
@@ -222,6 +223,10 @@ func (c *Client) poll(ctx context.Context) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	if clock := status.GetClock(); clock != 0 {
+		c.mu.leader = leaderClock{shown: time.Unix(0, clock), received: began.Add(took), took: took}
+	}
 
 	c.mu.err, c.mu.failed = err, status == nil
 	if status != nil {

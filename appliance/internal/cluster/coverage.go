@@ -19,10 +19,12 @@ type Source interface {
 type datedPoint interface {
 	GetNumber() uint64
 	GetTime() int64
+	GetGatewayTime() int64
 }
 
 // coverage says whether the selected point has all changes up to the requested time. It is complete
-// only if the first write after the point is known to have come later.
+// only if the first write after the point is known to have come later, and the gateway's clock is
+// not known to be ahead.
 func (s pointSelector) coverage(found findings, selected datedPoint) *api.Coverage {
 	sequel := found.reply.GetSequel()
 	if sequel.GetNumber() != selected.GetNumber() {
@@ -37,19 +39,42 @@ func (s pointSelector) coverage(found findings, selected datedPoint) *api.Covera
 		Point: time.Unix(0, selected.GetTime()),
 		State: api.CoverageUnknown,
 		Next:  found.next(),
+		Clock: s.clockAhead(selected),
 	}
 
-	asked := s.q.Time.UnixNano()
-	if sequel.GetUnchangedUntil() > asked {
+	asked, unchangedUntil := s.q.Time.UnixNano(), sequel.GetUnchangedUntil()
+	if unchangedUntil > asked && c.Clock == nil {
 		c.State = api.CoverageComplete
 		return c
 	}
 
-	c.From = time.Unix(0, cmp.Or(sequel.GetUnchangedUntil(), selected.GetTime()))
+	c.From = c.Point
+	if unchangedUntil != 0 && unchangedUntil <= asked {
+		c.From = time.Unix(0, unchangedUntil)
+	}
 	if by := sequel.GetChangedBy(); by != 0 && by <= asked {
 		c.State = api.CoverageMissing
 	}
 	return c
+}
+
+// clockAhead returns nil unless the gateway's clock was ahead of the cluster's at the selected
+// point, or is ahead now. The gateway's time only serves the warning, and never selects a point.
+func (s pointSelector) clockAhead(selected datedPoint) *api.ClockAhead {
+	at := time.Unix(0, selected.GetTime())
+	byGateway := at.Add(s.gatewayAhead) // the best estimate if the leader is too old to know
+	if sealed := selected.GetGatewayTime(); sealed != 0 {
+		byGateway = time.Unix(0, sealed)
+	}
+
+	ahead := byGateway.Sub(at)
+	if ahead <= rpc.ClockTolerance {
+		ahead = s.gatewayAhead
+	}
+	if ahead <= 0 {
+		return nil
+	}
+	return &api.ClockAhead{Seconds: int64(ahead.Round(time.Second) / time.Second), Point: byGateway}
 }
 
 // unsentSequel returns what the gateway knows about the writes after the nearest stored point, if

@@ -50,6 +50,9 @@ func (c *Client) PointAt(ctx context.Context, id ident.GroupID, q TimeQuery) (Se
 		id:      id,
 		q:       q,
 		now:     c.proc.Clock.Now,
+
+		clusterNow:   c.Now(),
+		gatewayAhead: c.gatewayAhead(id, q.Source != nil),
 	}.run(ctx)
 }
 
@@ -73,11 +76,16 @@ type pointSelector struct {
 	id      ident.GroupID
 	q       TimeQuery
 	now     func() time.Time
+
+	clusterNow   time.Time     // at the start of the query
+	gatewayAhead time.Duration // how far the gateway's clock is ahead of the cluster's at present
 }
 
 func (s pointSelector) run(ctx context.Context) (Selected, error) {
-	if now := s.now(); s.q.Time.Truncate(time.Second).After(now) {
-		return Selected{}, api.Advise(fmt.Errorf("%w: %s is in the future: it is now %s", api.ErrInvalid, s.text(s.q.Time), s.text(now)),
+	// Both clocks must agree, because points can be later than a leader's clock that was set back.
+	if second := s.q.Time.Truncate(time.Second); second.After(s.clusterNow) && second.After(s.now()) {
+		return Selected{}, api.Advise(
+			fmt.Errorf("%w: %s is in the future: it is now %s", api.ErrInvalid, s.text(s.q.Time), s.text(s.clusterNow)),
 			`for another day, add the day: "yesterday 14:00"`)
 	}
 

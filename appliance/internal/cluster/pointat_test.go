@@ -1,14 +1,17 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -93,6 +96,60 @@ func TestOnlyALastingDifferenceOfTheClocksIsReported(t *testing.T) {
 		}
 		if got := d.lastingSeconds(); got != c.want {
 			t.Errorf("%s: %d seconds ahead, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestClusterTimeFollowsTheLeaderBeyondTheTolerance(t *testing.T) {
+	shown := time.Unix(1000, 0)
+	for name, c := range map[string]struct{ own, took, want time.Duration }{
+		"fast":      {30 * time.Second, 0, 30 * time.Second},
+		"slow":      {-30 * time.Second, 0, -30 * time.Second},
+		"close":     {time.Second, 0, 0},
+		"slow link": {4 * time.Second, 3 * time.Second, 0},
+	} {
+		leader := leaderClock{shown: shown, took: c.took}
+		if got := leader.ahead(shown.Add(time.Minute+c.own), time.Minute); got != c.want {
+			t.Errorf("%s: %v ahead, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestTimeIsInTheFutureOnlyByBothClocks(t *testing.T) {
+	for clocks, refused := range map[[2]int64]bool{{1, 3}: false, {3, 1}: false, {1, 1}: true} {
+		leader := &pruningLeader{}
+		selector := pointSelector{calls: leader, journal: leader, q: TimeQuery{Time: time.Unix(2, 0)}}
+		selector.now = func() time.Time { return time.Unix(clocks[0], 0) }
+		selector.clusterNow = time.Unix(clocks[1], 0)
+
+		if _, err := selector.run(t.Context()); (err != nil) != refused {
+			t.Errorf("with the gateway's and the cluster's clock at %v: %v", clocks, err)
+		}
+	}
+}
+
+func TestAnswerWarnsIfTheGatewayIsAhead(t *testing.T) {
+	for name, c := range map[string]struct {
+		sealed int64 // the second of the point by the gateway's clock
+		now    time.Duration
+		warns  bool
+	}{
+		"at the point":     {22, 0, true},
+		"at present":       {2, 20 * time.Second, true},
+		"older leader":     {0, 20 * time.Second, true},
+		"behind":           {1, -20 * time.Second, false},
+		"within tolerance": {3, 0, false},
+	} {
+		point := pointOfSecond(2)
+		point.GatewayTime = c.sealed * int64(time.Second)
+		idle := &rpc.Sequel{Number: 2, UnchangedUntil: int64(6 * time.Second), ChangedBy: int64(6 * time.Second)}
+		selector := pointSelector{q: TimeQuery{Time: time.Unix(5, 0)}, gatewayAhead: c.now}
+
+		got := selector.coverage(findings{nearest: point, reply: &rpc.FindInJournalReply{Sequel: idle}}, point)
+		answer := pointtime.Answer(got.Point, got.Asked, got)
+		byGateway := pointtime.Zoned(time.Unix(cmp.Or(c.sealed, 22), 0)) + " by the gateway's"
+		if strings.Contains(answer, byGateway) != c.warns || strings.Contains(answer, "nothing changed") == c.warns {
+			t.Errorf("%s: %s", name, answer)
 		}
 	}
 }

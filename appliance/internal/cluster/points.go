@@ -41,6 +41,9 @@ func FindPointOrLatest(ctx context.Context, calls rpc.ProviderClient, id ident.G
 	if errors.Is(err, api.ErrNotFound) && point == api.LatestPoint {
 		return NewestReadablePoint(ctx, calls, id)
 	}
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, pointtime.WithExamples(err)
+	}
 	return p, cmp.Or(err, CheckReadable(p))
 }
 

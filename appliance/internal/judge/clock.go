@@ -15,15 +15,16 @@ func (j *judgement) checkClock() {
 		return
 	}
 
-	direction := "ahead of"
+	// Only the leader knows whether its clock was set back while it was running.
+	direction, exception := "ahead of", ", or keep the former time if a running node's clock was set back"
 	if ahead < 0 {
-		direction = "behind"
+		direction, exception = "behind", ""
 	}
 
 	j.add(finding{
 		effect: effect{severity: api.SeverityNotice},
-		text: fmt.Sprintf("the clock of gateway %s is %s %s the cluster's; its recovery points get the cluster's time",
-			j.Cluster.GetGatewayName(), ahead.Abs(), direction),
+		text: fmt.Sprintf("the clock of gateway %s is %s %s the cluster's; its recovery points get the cluster's time%s",
+			j.Cluster.GetGatewayName(), ahead.Abs(), direction, exception),
 		action: api.Step("synchronise the clocks; to find the wrong one, run at the gateway and at each node", "timedatectl"),
 	})
 }

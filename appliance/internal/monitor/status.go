@@ -288,6 +288,7 @@ func (s *Overview) gatherStatus() api.Status {
 
 	st.Store, st.Space = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.space.Latest()
 	st.UnprotectedVMs, st.Failbacks = s.UnprotectedVMs(), s.Failbacks()
+	st.ClusterNow = s.cluster.Now()
 	seen, disks, _ := s.cluster.Latest()
 	if seen != nil {
 		c := describe.Cluster(seen)

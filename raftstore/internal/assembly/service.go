@@ -195,6 +195,10 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	}
 
 	best, err := s.search(ctx, nodes, r)
+	if p := best.point; p != nil {
+		s.raft.Read(func(st *meta.State) { p.GatewayTime = st.PointsOf(group).GatewayTime(p.GetNumber(), p.GetTime()) })
+	}
+
 	reply := &rpc.FindInJournalReply{Point: best.point, Sequel: best.sequel, Clock: s.now().UnixNano()}
 	if unusable := s.levels.CheckJournal(ctx); unusable != nil { // the search fails if all nodes of the group are older ones
 		reply.Unusable = unusable.Error()

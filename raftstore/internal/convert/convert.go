@@ -124,5 +124,7 @@ func FromEntry(e meta.Entry) (*rpc.PointInfo, error) {
 		Time:      e.Time,
 		Volumes:   FromVolumes(c.Volumes),
 		PackBytes: uint64(c.PackBytes()),
+
+		GatewayTime: c.Time,
 	}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -147,7 +148,11 @@ func (f *failover) choosePoint(ctx context.Context, in api.FailoverGroupsRequest
 		return nil
 	}
 	if err = fmt.Errorf("group %s: %w", f.plan.Name, err); errors.Is(err, api.ErrNotFound) {
-		return api.WithAdvice(err, api.Step("to list its recovery points", "weir snapshot list --group "+shell.Word(f.plan.Name)))
+		step := "to list its recovery points"
+		if in.Time.IsZero() {
+			step = "give a name, a number or a time: " + pointtime.Forms + "; " + step
+		}
+		return api.WithAdvice(err, api.Step(step, "weir snapshot list --group "+shell.Word(f.plan.Name)))
 	}
 	return err
 }

@@ -157,7 +157,7 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 		return foundPoint{g.Name, p}, err
 	}
 
-	newest.Coverage = nil // a former group does not know the writes after the volume has left it
+	newest.Coverage = newest.Coverage.OfFormerGroup()
 	return newest, nil
 }
 
@@ -183,8 +183,7 @@ func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (cluster.Se
 		case !errors.Is(err, api.ErrNotFound):
 			return cluster.Selected{Point: p}, err
 		case in.Time.IsZero():
-			return cluster.Selected{}, api.WithAdvice(err,
-				api.Step(fmt.Sprintf("give a name, a number or a time: %s; to see the points, run", pointtime.Forms), "weir snapshot list"))
+			return cluster.Selected{}, pointtime.WithExamples(err)
 		}
 	}
 

@@ -96,10 +96,10 @@ func (f Found) ReportChoice(c *cobra.Command) {
 	}
 }
 
-// Time reads a POINT as a time in this machine's zone. Relative times count from the daemon's
+// Time reads a POINT as a time in this machine's zone. Relative times count from the cluster's
 // clock.
 func Time(st api.Status, point string) (time.Time, error) {
-	return pointtime.Parse(point, st.Now.Local())
+	return pointtime.Parse(point, st.ClusterTime().Local())
 }
 
 // SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest readable
@@ -154,8 +154,11 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 		case !errors.Is(err, pointtime.ErrNoTime):
 		case f.Group == "": // the volume was not found
 			err = notFound
+		case use == toDelete:
+			err = api.WithAdvice(fmt.Errorf("%w: point %q", api.ErrNotFound, point),
+				api.Step("give a name or a number; to see the points, run", "weir snapshot list"))
 		default:
-			err = api.WithAdvice(notFound, api.Step(fmt.Sprintf("give a name, a number or a time: %s; to see the points, run", pointtime.Forms), "weir snapshot list"))
+			err = pointtime.WithExamples(notFound)
 		}
 	}
 
@@ -189,7 +192,7 @@ func (f *Found) chooseByTime(c *cobra.Command, d *client.Client, st api.Status, 
 	if errors.Is(err, api.ErrNotFound) && use == toRead && volume == f.Volume {
 		if p, failed := newestElsewhere(c, d, st, *f); p != nil {
 			f.Group, f.Snapshot, err = p.GroupID, *p, nil
-			f.Snapshot.Coverage = nil // a former group does not know the writes after the volume has left it
+			f.Snapshot.Coverage = p.Coverage.OfFormerGroup()
 		} else {
 			err = cmp.Or(failed, err)
 		}

@@ -51,6 +51,9 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 	})
 	if errors.Is(err, api.ErrForbidden) && !stored.Time.After(t) {
 		fmt.Fprintln(c.ErrOrStderr(), "warning: you may not have a point assembled, so the stored point is used")
+		if warning := pointtime.ClockWarning(stored.Coverage); warning != "" {
+			fmt.Fprintln(c.ErrOrStderr(), warning)
+		}
 		stored.Coverage = nil // it describes the point of the journal
 		return stored, nil
 	}
@@ -60,13 +63,18 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 }
 
 // PointOfGroup replaces a time by the label of the point that it selects, unless a point has that
-// name or end. It returns any other text unchanged.
+// name or end. It returns the label of a point unchanged, and refuses any other text.
 func PointOfGroup(c *cobra.Command, d *client.Client, group, point string) (string, error) {
-	if !looksLikeTime(point) {
+	if point == "" || point == api.LatestPoint {
 		return point, nil
 	}
-	if _, err := d.Snapshot(c.Context(), group, point); !errors.Is(err, api.ErrNotFound) {
+
+	_, err := d.Snapshot(c.Context(), group, point)
+	if !errors.Is(err, api.ErrNotFound) {
 		return point, err
+	}
+	if !looksLikeTime(point) {
+		return "", pointtime.WithExamples(err)
 	}
 
 	st, err := d.Status(c.Context())

@@ -15,20 +15,26 @@ import (
 // RevertLine returns the command that reverts a volume, or all volumes of its group, to a point.
 type RevertLine func(volume, point string, all bool) string
 
-// Revert prints the result of a revert or of its dry run. now is the time at the gateway.
+// Revert prints the result of a revert or of its dry run. now is the cluster's time.
 func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time, undo RevertLine) {
 	did, differ := "reverted", "written"
 	if v.DryRun {
 		did, differ = "would revert", "differ"
 	}
 
-	age := fmt.Sprintf("%s ago", now.Sub(v.To.Time).Round(time.Second))
+	// A dry run stands in for a point of the journal with the nearest stored one.
 	number := fmt.Sprint(v.To.Point.End)
-	if !in.Time.IsZero() && v.To.Name != in.Point && number != in.Point {
-		age += ", " + pointtime.Answer(v.To.Time, in.Time, v.To.Coverage)
+	point, at := "point "+cmp.Or(v.To.Name, number), v.To.Time
+	if v.To.Journal.Usable() {
+		point, at = "the journal's point", v.To.Journal.Time
 	}
 
-	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, number), pointtime.Zoned(v.To.Time), age)
+	age := fmt.Sprintf("%s ago", now.Sub(at).Round(time.Second))
+	if !in.Time.IsZero() && v.To.Name != in.Point && number != in.Point {
+		age += ", " + pointtime.Answer(at, in.Time, v.To.Coverage)
+	}
+
+	p.Line("%s to %s of %s, %s", did, point, pointtime.Zoned(at), age)
 	for _, x := range v.Volumes {
 		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
 		if x.Deleted {
@@ -51,7 +57,7 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	}
 
 	if v.To.Journal != nil {
-		p.Line("note: %s", JournalNote(*v.To.Journal, v.To.Coverage))
+		p.Line("note: %s", JournalNote(*v.To.Journal, nil))
 	}
 
 	for _, w := range v.Warnings {
@@ -75,7 +81,7 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 }
 
 // JournalNote describes a point of the journal that was not assembled, in the output of a dry run
-// or for an unusable point.
+// or for an unusable point. c is nil if the output has already said what the point lacks.
 func JournalNote(j api.JournalPoint, c *api.Coverage) string {
 	if !j.Usable() {
 		return j.Text(time.Local)

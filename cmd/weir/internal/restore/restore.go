@@ -29,8 +29,9 @@ type command struct {
 	only    []string
 	yes     bool
 
-	asked    time.Time     // the time by which findPoint has chosen the point, or zero
-	coverage *api.Coverage // of the point that asked selects
+	asked    time.Time         // the time by which findPoint has chosen the point, or zero
+	coverage *api.Coverage     // of the point that asked selects
+	journal  *api.JournalPoint // that point, if a dry run has not assembled it
 }
 
 // Command returns weir restore.
@@ -90,6 +91,7 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	}
 
 	r.coverage = point.Coverage
+	r.journal = point.Journal
 	in := calls.RestoreMachineIn{
 		OfMachine: calls.OfMachine{Machine: args[0]},
 		Rescue:    len(r.disks) > 0,

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"fmt"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/appliance/machine/virt"
@@ -30,12 +31,18 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 		title = api.MachineTitle(v.Machine, v.Domain)
 	}
 
-	when := pointtime.Zoned(v.Time)
-	if !r.asked.IsZero() {
-		when += ", " + pointtime.Answer(v.Time, r.asked, r.coverage)
+	// A dry run stands in for a point of the journal with the nearest stored one.
+	point, at := fmt.Sprintf("point %d", v.Point.End), v.Time
+	if r.journal.Usable() {
+		point, at = "the journal's point", r.journal.Time
 	}
 
-	p.Line("Machine %s will be restored to point %d of %s.", title, v.Point.End, when)
+	when := pointtime.Zoned(at)
+	if !r.asked.IsZero() {
+		when += ", " + pointtime.Answer(at, r.asked, r.coverage)
+	}
+
+	p.Line("Machine %s will be restored to %s of %s.", title, point, when)
 
 	overwrites := false
 	for _, d := range v.Disks {

@@ -144,7 +144,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		}
 		out.To.Journal = point.Journal
 		out.To.Coverage = point.Coverage
-		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.Now.Local(), undo) })
+		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.ClusterTime(), undo) })
 	}
 
 	if r.request.DryRun || r.yes {

@@ -44,7 +44,7 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 				return api.Revert{}, err
 			}
 
-			now = st.Now.Local()
+			now = st.ClusterTime().Local()
 			var badTime error // matters only if no point has this name
 			in.Time, badTime = lookup.Time(st, in.Point)
 
