@@ -77,7 +77,7 @@ func (v *visit) choosePoint(ctx context.Context, group string) (pointChoice, err
 		}
 	}
 
-	asked, err := parseTime(timeText, v.status.Now)
+	asked, err := parseTime(timeText, v.status.ClusterTime())
 	if err != nil {
 		return pointChoice{}, err
 	}

@@ -103,7 +103,7 @@ func (v *visit) storedPoint(ctx context.Context, text string, report func(api.Pr
 		return point, err
 	}
 
-	at, err := parseTime(text, time.Now())
+	at, err := parseTime(text, v.site.opt.Source.Status().ClusterTime())
 	if err != nil {
 		return api.Snapshot{}, err
 	}

@@ -58,7 +58,7 @@ func (s *Site) Wait() { s.work.Wait() }
 
 // Routes lists the paths of the site. All are read by GET.
 func (s *Site) Routes() []Route {
-	routes := []Route{{Path: "/assets/{file...}", Handler: s.assets}, {Path: "/time", Handler: http.HandlerFunc(serveTime)}}
+	routes := []Route{{Path: "/assets/{file...}", Handler: s.assets}, {Path: "/time", Handler: http.HandlerFunc(s.serveTime)}}
 	handlers := map[string]http.Handler{}
 	for _, p := range s.pages {
 		handlers[p.path] = s.serve(p)

@@ -63,7 +63,7 @@ func isTime(text string) bool {
 
 // serveTime converts the text of a time field to RFC 3339 for assets/forms.js. With the parameter
 // or_name, the answer to a text of another form is "".
-func serveTime(w http.ResponseWriter, r *http.Request) {
+func (s *Site) serveTime(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 
@@ -73,7 +73,7 @@ func serveTime(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	t, err := parseTime(text, time.Now())
+	t, err := parseTime(text, s.opt.Source.Status().ClusterTime())
 	if err != nil {
 		p := api.ProblemOf(err)
 		w.WriteHeader(p.Status)

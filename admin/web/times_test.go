@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 // A time that a page shows is read as the same second, also while the clocks change. TestMain has
@@ -31,4 +33,16 @@ func TestShownTimesAreReadBack(t *testing.T) {
 	}
 
 	expectPage(t, site, "/", "Times in CE")
+}
+
+// Recovery points have the cluster's time, so the daemon's own clock could select later content.
+func TestRelativeTimeCountsFromTheClustersClock(t *testing.T) {
+	clusterNow := time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
+	source := &fake{}
+	source.change(func(st *api.Status) {
+		st.Now = clusterNow.Add(30 * time.Second)
+		st.ClusterNow = clusterNow
+	})
+
+	expectPage(t, newSite(t, source), "/time?text=35+seconds+ago", "2026-07-01T13:59:25+02:00")
 }
