@@ -44,6 +44,10 @@ type PointFiles interface {
 	// the name of the archive's top entry, when it has found the path. The point is pinned
 	// meanwhile.
 	PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error
+	// FindFile searches the stored points and the journal for the versions of a path. It returns
+	// api.ErrNotFound if no stored point has the path. Of the points that it assembles, only the
+	// found one remains, and none if ctx ends first.
+	FindFile(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error)
 }
 
 // FileContent is the content of a file at a recovery point. It is not safe for concurrent use.
@@ -66,8 +70,12 @@ type Differ interface {
 }
 
 func contentRoutes(b Backend, log *slog.Logger) []*route {
+	labels := pointLabels{b}
 	return []*route{
 		jsonRoute(calls.ListPointRanges, func(ctx context.Context, in calls.ListPointRangesIn) (api.PointRanges, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.PointRanges{}, err
+			}
 			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return api.PointRanges{}, err
@@ -75,6 +83,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return dataRanges(c, in.Part)
 		}),
 		bytesRoute(calls.ReadPoint, func(ctx context.Context, in calls.ReadPointIn, w http.ResponseWriter) error {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
 			c, err := b.PointReader.PointContent(ctx, in.Group, in.Point, in.Volume)
 			if err != nil {
 				return err
@@ -82,9 +93,19 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, "", log)
 		}),
 		jsonRoute(calls.ListPointFiles, func(ctx context.Context, in calls.ListPointFilesIn) (api.PointFiles, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.PointFiles{}, err
+			}
 			return b.PointFiles.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
 		}),
 		bytesRoute(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
+
 			c, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
@@ -92,12 +113,30 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			return sendContent(ctx, w, c, in.Part, in.Path, log)
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
+			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
+				return err
+			}
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return err
+			}
 			return sendArchive(ctx, w, b.PointFiles, in, log)
 		}),
+		progressRoute(calls.FindFile, func(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error) {
+			return b.PointFiles.FindFile(ctx, in, report)
+		}),
 		jsonRoute(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
+			if err := labels.resolveReference(ctx, &in.Volume); err != nil {
+				return api.FilePlace{}, err
+			}
 			return b.Places.FilePlace(ctx, in.Volume, in.Path)
 		}),
 		progressRoute(calls.DiffVolume, func(ctx context.Context, in calls.DiffVolumeIn, report func(api.Progress)) (api.SnapshotDiff, error) {
+			if err := labels.resolveForVolume(ctx, in.Volume, &in.From, report); err != nil {
+				return api.SnapshotDiff{}, err
+			}
+			if err := labels.resolveForVolume(ctx, in.Volume, &in.To, report); err != nil {
+				return api.SnapshotDiff{}, err
+			}
 			return b.Differ.Diff(ctx, in.Volume, in.From, in.To, in.Limit, report)
 		}),
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/web"
 )
 
@@ -123,6 +124,10 @@ func (p pageSource) SnapshotAt(ctx context.Context, group string, t time.Time) (
 	return p.backend.Snapshots.SnapshotAt(ctx, group, t, true)
 }
 
+func (p pageSource) AssembleSnapshot(ctx context.Context, group string, t time.Time, report func(api.Progress)) (api.Snapshot, error) {
+	return p.backend.Snapshots.AssembleSnapshot(ctx, group, t, report)
+}
+
 func (p pageSource) JournalActivity(ctx context.Context, group string, from time.Time, step time.Duration, steps int) ([]api.JournalStep, error) {
 	return p.backend.Snapshots.JournalActivity(ctx, group, from, step, steps)
 }
@@ -171,6 +176,10 @@ func (p pageSource) Failovers(ctx context.Context) ([]api.Failover, error) {
 
 func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {
 	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
+}
+
+func (p pageSource) FindFile(ctx context.Context, group, volume, path string, report func(api.Progress)) (api.FileSearch, error) {
+	return p.backend.PointFiles.FindFile(ctx, calls.FindFileIn{Group: group, Volume: volume, Path: path}, report)
 }
 
 func (p pageSource) MachineStatus(name string) (api.MachineStatus, error) {

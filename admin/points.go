@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -83,7 +84,24 @@ func fullPage(ctx context.Context, b Snapshots, group string, before uint64, lim
 	return page, more, nil
 }
 
+// storeAgain has the point of a time assembled, unless the time is zero or a stored point has the
+// label. The caller then reads by the label, so it never gets the data of another point.
+func storeAgain(ctx context.Context, b Snapshots, group, label string, at time.Time) error {
+	if at.IsZero() {
+		return nil
+	}
+
+	_, err := b.Snapshot(ctx, group, label)
+	if !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+
+	_, err = b.AssembleSnapshot(ctx, group, at, noReport)
+	return err
+}
+
 func pointRoutes(b Backend) []*route {
+	labels := pointLabels{b}
 	return []*route{
 		jsonRoute(calls.ListSnapshots, func(ctx context.Context, in calls.ListSnapshotsIn) (api.SnapshotList, error) {
 			before, err := numberAt(in.Cursor)
@@ -110,6 +128,9 @@ func pointRoutes(b Backend) []*route {
 			return b.Snapshots.AssembleSnapshot(ctx, in.Group, in.Time, report)
 		}),
 		jsonRoute(calls.NameSnapshot, func(ctx context.Context, in calls.ToPoint[api.SnapshotName]) (api.Snapshot, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
+				return api.Snapshot{}, err
+			}
 			return b.PointNames.NameSnapshot(ctx, in.Group, in.Point, in.Body)
 		}),
 		emptyRoute(calls.DeleteSnapshot, func(ctx context.Context, in calls.OfPoint) error {
@@ -119,9 +140,13 @@ func pointRoutes(b Backend) []*route {
 			return b.Snapshots.PreviewSnapshotDeletion(ctx, in.Group, in.Point)
 		}),
 		progressRoute(calls.ExportSnapshot, func(ctx context.Context, in calls.ToPoint[api.Export], report func(api.Progress)) (api.Exported, error) {
+			if err := labels.resolve(ctx, in.Group, &in.Point, report); err != nil {
+				return api.Exported{}, err
+			}
 			return b.Exporter.ExportPoint(ctx, in.Group, in.Point, in.Body, report)
 		}),
 		progressRoute(calls.Revert, func(ctx context.Context, in calls.RevertIn, report func(api.Progress)) (api.Revert, error) {
+			copyTime(in.Point, &in.Time)
 			switch {
 			case in.AllVolumes == (in.Volume != ""):
 				return api.Revert{}, fmt.Errorf("%w: give either volume or all_volumes", api.ErrInvalid)

@@ -1,6 +1,8 @@
 package calls
 
 import (
+	"time"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -29,6 +31,12 @@ var (
 	ReadPointArchive = declare[ReadPointArchiveIn, Bytes]("readPointArchive", "GET /groups/{group}/snapshots/{point}/archive", Spec{
 		Summary: "A file or a directory tree at a point, with its metadata, as a tar archive; weir-skipped-files.txt in it lists the files that could not be read",
 		Role:    Operator,
+	})
+
+	FindFile = declare[FindFileIn, api.FileSearch]("findFile", "POST /groups/{group}/file-search", Spec{
+		Summary: "List the versions of a path in the stored points, and find the last second before its last deletion, truncation or change",
+		Role:    Operator,
+		Long:    true,
 	})
 
 	PlaceFile = declare[PlaceFileIn, api.FilePlace]("placeFile", "GET /volumes/{volume}/file", Spec{
@@ -75,6 +83,8 @@ type ReadPointFileIn struct {
 	Path   string `query:"path" doc:"from the root of its file system; the root when absent"`
 	Part
 	IgnoreJournal bool `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+
+	Time time.Time `query:"time" doc:"RFC 3339, the time of the point; if the point with this exact label is no longer stored, a node assembles it from the journal"`
 }
 
 // ReadPointArchiveIn is the input of ReadPointArchive.
@@ -84,6 +94,15 @@ type ReadPointArchiveIn struct {
 	Volume        string `query:"volume" doc:"volume of the group; may be left out when there is one"`
 	Path          string `query:"path" doc:"from the root of its file system; the root when absent"`
 	IgnoreJournal bool   `query:"ignore_journal" doc:"read although the file system's journal was not replayed; content may be outdated or wrong"`
+
+	Time time.Time `query:"time" doc:"RFC 3339, the time of the point; if the point with this exact label is no longer stored, a node assembles it from the journal"`
+}
+
+// FindFileIn is the input of FindFile.
+type FindFileIn struct {
+	Group  string `path:"group"`
+	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
+	Path   string `query:"path" required:"true" doc:"of a file or directory, as for listPointFiles"`
 }
 
 // PlaceFileIn is the input of PlaceFile.

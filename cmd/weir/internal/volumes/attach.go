@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
@@ -108,6 +109,11 @@ func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (er
 			if err == nil && f.address == "" {
 				err = api.Advise(fmt.Errorf("%w: the NBD server is disabled", api.ErrConflict), "start the gateway with --nbd")
 			}
+			if err != nil {
+				return err
+			}
+
+			f.Export, err = lookup.Export(c, d, volume)
 			return err
 		})
 		if err != nil {
@@ -184,12 +190,18 @@ func detachCommand() *cobra.Command {
 
 // attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
 func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.AttachSteps, error) {
-	volume, point, isPoint := strings.Cut(args[0], "@")
-	steps, stepsErr := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume})
-	if stepsErr == nil && !isPoint {
+	export, err := lookup.Export(c, d, args[0])
+	if err != nil {
+		return api.AttachSteps{}, err
+	}
+
+	// The daemon has the steps for a volume or a clone, which its pages show too.
+	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: export}); err == nil {
 		return steps, nil
 	}
 
+	// The steps for a point, and all steps for an older daemon, follow from the volume.
+	volume, point, isPoint := strings.Cut(export, "@")
 	v, err := d.Volume(c.Context(), volume)
 	if err != nil {
 		return api.AttachSteps{}, err
@@ -199,33 +211,14 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
-	if stepsErr == nil { // older daemons lack the call
+	if !isPoint {
+		return hostconfig.AttachVolume(export, v, access), nil
+	}
+
+	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume}); err == nil {
 		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
-	if !isPoint {
-		return hostconfig.AttachVolume(args[0], v, access), nil
-	}
-
-	clones, err := d.Clones(c.Context())
-	if err != nil {
-		return api.AttachSteps{}, err
-	}
-	if isWritableClone(clones, args[0]) {
-		return hostconfig.AttachWritableClone(args[0], appliance.PointInTarget(point), v, access), nil
-	}
-	return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
-}
-
-// isWritableClone reports whether one of the clones serves the export, and accepts writes.
-func isWritableClone(clones []api.Clone, export string) bool {
-	for _, clone := range clones {
-		for _, v := range clone.Volumes {
-			if v.Export == export {
-				return !clone.ReadOnly
-			}
-		}
-	}
-	return false
+	return hostconfig.AttachPoint(export, appliance.PointInTarget(point), v, access), nil
 }
 
 func showInstructions(p *output.Printer, in api.AttachSteps) {
