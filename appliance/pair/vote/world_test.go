@@ -201,6 +201,7 @@ func (w *world) progress() (l []move) {
 		add(i == 0 && x.running && other.running && !x.linked && !other.linked, "connects", connect)
 		add(x.resync != 0 && !x.copied && w.mirrors(i), "finishes copying", finishCopy)
 		add(x.copied, "reports the resync", reportResync)
+		add(x.m.staysOut, "has space again", stayOut(false))
 	}
 
 	for i := range w.members {
@@ -255,6 +256,8 @@ func (w *world) disturbances() (l []move) {
 		serves := x.gateway && !x.starting
 		canBreak := x.starting && x.saved.Basis != 0 && x.defects == 0
 		add(canBreak, "cannot start", func(w *world, i int) { w.members[i].defects = Unusable })
+		add(x.starting && x.saved.Basis != 0, "declines to start", decline)
+		add(!x.gateway && !x.mirror && !x.m.staysOut, "stays out", stayOut(true))
 		add(x.m.resting, "stops waiting", func(w *world, i int) { w.run(i, w.members[i].m.Retry(true)) })
 		add(serves, "yields", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, true))) })
 		add(serves, "yields with unsynced writes", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, false))) })
@@ -291,6 +294,18 @@ func finishStart(w *world, i int) {
 	}
 
 	w.run(i, x.m.Opened())
+}
+
+// decline leaves the role to the partner, as a member does that is short of space.
+func decline(w *world, i int) {
+	x := &w.members[i]
+	x.starting = false
+	x.gateway = false
+	w.run(i, x.m.Decline())
+}
+
+func stayOut(out bool) func(*world, int) {
+	return func(w *world, i int) { w.run(i, w.members[i].m.StayOut(out)) }
 }
 
 // isCandidate reports whether the member has every acknowledged write, and knows that its copy is
