@@ -78,6 +78,15 @@
     }
   }
 
+  // checkTimeSelected refuses a form for the selected point while another time is typed above it, which the form would not use.
+  function checkTimeSelected(form) {
+    const typed = document.querySelector(".findtime [name=time]");
+    const usesPoint = form.closest("#selected") && !form.matches(".findfile");
+    if (usesPoint && typed && typed.value.trim() !== typed.defaultValue) {
+      throw new Error("The time that you typed is not selected yet, so nothing was done. Press “Select time” first.");
+    }
+  }
+
   // storePoint makes sure that the recovery point of a form is stored, because retention may have left it only in the journal. It
   // refuses any other point.
   async function storePoint(form) {
@@ -330,6 +339,7 @@
     let card;
     const place = () => (form.isConnected || form.dataset.job === undefined ? form : (card ??= jobCard(title)));
     try {
+      checkTimeSelected(form);
       await resolveTimes(form);
       read(form); // a mistake in a field is reported before a long assembly
       await storePoint(form);
@@ -394,6 +404,7 @@
     try {
       const place = document.getElementById(form.dataset.place);
       place.replaceChildren(); // an earlier confirmation must not outlast a refused request
+      checkTimeSelected(form);
       await storePoint(form);
       const report = progressOf(form);
       if (form.dataset.cancel !== undefined) form.append(cancelButton(() => abort.abort()));

@@ -22,6 +22,12 @@ await scenario(async () => {
     if (y + height > page.viewportSize().height) throw new Error(`the actions end at ${y + height} pixels`);
   });
 
+  await step("a time that is typed but not selected stops an action on the selected point", page, async () => {
+    await page.getByLabel("Time", { exact: true }).fill("2 hours ago");
+    await page.getByRole("button", { name: "Create clone" }).click();
+    await sees(page, "#selected .outcome.bad", "is not selected yet");
+  });
+
   await step("four clicks lead from the list of volumes to the lost file", page, async () => {
     await page.goto("/volumes");
     await link("files").click();
