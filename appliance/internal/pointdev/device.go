@@ -38,6 +38,8 @@ type Device struct {
 	phase    func() string // the system's phase; set if hosts read the device, directly or through a clone
 	attached bool          // ReadAt is called by hosts
 
+	reads context.Context // ends the calls to the cluster that are made for a command
+
 	local  *replica.LocalReader // nil unless UseNode was called
 	source *blocksync.Source    // nil unless UseSource was called
 }
@@ -45,7 +47,7 @@ type Device struct {
 // New returns the device for a volume of the given size and block size at a point. name appears in
 // errors.
 func New(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *Device {
-	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize}
+	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize, reads: context.Background()}
 }
 
 // UseNode makes reads try the provider node of this process first, without a call to the cluster. n
@@ -58,6 +60,9 @@ func (d *Device) UseNode(n *raftstore.Node) {
 
 // UseSource makes reads go through s, which suits large reads over a slow link.
 func (d *Device) UseSource(s *blocksync.Source) { d.source = s }
+
+// EndReadsWith makes reads fail when ctx ends. It has no effect on those of hosts.
+func (d *Device) EndReadsWith(ctx context.Context) { d.reads = ctx }
 
 // WatchPhase makes d the base of a clone. AwaitAt gives up when phase returns api.HealthStopping.
 func (d *Device) WatchPhase(phase func() string) { d.phase = phase }
@@ -97,7 +102,7 @@ func (d *Device) readStored(p []byte, off int64) error {
 	if d.local.TryRead(p, off) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
+	ctx, cancel := context.WithTimeout(d.reads, ReadTimeout)
 	defer cancel()
 	return d.read(ctx, p, off)
 }
@@ -144,7 +149,7 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		return nil, err
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
+	ctx, cancel := context.WithTimeout(d.reads, ReadTimeout)
 	defer cancel()
 
 	var out []target.Extent

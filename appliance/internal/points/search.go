@@ -21,10 +21,14 @@ import (
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
 
 const undoneNote = "A change that was undone between two stored points is not seen."
+
+// deletionPoll is how often a slow read checks that its point still exists.
+const deletionPoll = time.Second
 
 // fileSearch is one call of FindFile.
 type fileSearch struct {
@@ -62,7 +66,7 @@ func (s *fileSearch) run(ctx context.Context) (api.FileSearch, error) {
 
 	newest := s.history.newestExisting()
 	if newest == nil {
-		err := fmt.Errorf("%w: %q is in none of the %s of %s", api.ErrNotFound, s.in.Path,
+		err := fmt.Errorf("%w: the path %q is in none of the %s of %s", api.ErrNotFound, s.in.Path,
 			english.Plural(len(s.history), "stored point", ""), s.in.Volume)
 		notes := append(s.notes, "A file that was created and deleted between two stored points is not seen.",
 			api.Step("To check the path, run", "weir snapshot ls "+shell.Word(s.reference()+"@"+api.LatestPoint)))
@@ -191,12 +195,33 @@ func (s *fileSearch) isDeleted(ctx context.Context, p *rpc.PointInfo) bool {
 	return errors.Is(err, api.ErrNotFound)
 }
 
+// whileStored returns a context that ends when the point is deleted. The cluster treats a read of a
+// deleted point like one of a point that is about to be stored, so the read would wait for it.
+func (s *fileSearch) whileStored(ctx context.Context, p *rpc.PointInfo) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for backoff.Sleep(ctx, deletionPoll) == nil {
+			if s.isDeleted(ctx, p) {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
 // read looks the path up in a point.
 func (s *fileSearch) read(ctx context.Context, p *rpc.PointInfo) (sample, error) {
 	seen := sample{point: p, until: timeOf(p)}
 	volume, err := s.guestVolume(p, s.in.Group, fmt.Sprint(p.GetPoint().GetEnd()), s.in.Volume)
 	if err != nil {
 		return seen, err
+	}
+
+	ctx, cancel := s.whileStored(ctx, p)
+	defer cancel()
+	for _, disk := range volume.disks() {
+		disk.EndReadsWith(ctx)
 	}
 
 	files, err := volume.openFiles(ctx)
@@ -291,8 +316,8 @@ func (s *fileSearch) keepFound(ctx context.Context) (*api.FoundVersion, error) {
 	}
 
 	if fuller := s.history.fullerDirectory(i); fuller != nil {
-		s.note("The directory has %d entries in this version, and had %d at %s. Its deletion may have begun earlier.",
-			before.version.Size, fuller.version.Size, timeOf(fuller.point).Format(pointtime.WithOffset))
+		s.note("The directory has %s in this version, and had %d at %s. Its deletion may have begun earlier.",
+			english.Plural(int(before.version.Size), "entry", "entries"), fuller.version.Size, timeOf(fuller.point).Format(pointtime.WithOffset))
 	}
 
 	found.Command = found.GetCommand(s.reference())
