@@ -95,7 +95,7 @@ func minuteText(t time.Time) string {
 
 // notATime returns the error for the text of a time field that has no known form.
 func notATime(text string) error {
-	return api.Advise(fmt.Errorf("%w: %q is not a time", api.ErrInvalid, text), "write it like %s", pointtime.Forms)
+	return api.Advise(fmt.Errorf("%w: the text %q is not a time", api.ErrInvalid, text), "write it like %s", pointtime.Forms)
 }
 
 // coverageText says whether the point that a time has selected lacks changes.

@@ -72,7 +72,14 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.Atta
 		in.Steps = append(in.Steps, a.iscsiRecipes(iscsi, overNBD)...)
 	}
 
-	if len(in.Steps) == 0 {
+	switch {
+	case nbd == "" && iscsi == "":
+		in.Steps = []api.AttachRecipe{{
+			ID:    "none",
+			On:    "No host can attach it yet. Restart a node with the setting serve_nbd, or a gateway with the setting nbd. The data is kept.",
+			Lines: []string{},
+		}}
+	case len(in.Steps) == 0:
 		volume, _, _ := strings.Cut(a.export, "@")
 		in.Steps = []api.AttachRecipe{{
 			ID:    "none",

@@ -105,3 +105,11 @@ func TestSecretFromFile(t *testing.T) {
 		}
 	}
 }
+
+// The access rules are not the reason when the daemon has no address for hosts.
+func TestCloneWithoutAnAddressNamesTheSetting(t *testing.T) {
+	steps := AttachPoint("v@clone", "", api.Volume{}, api.Access{}).Steps
+	if len(steps) != 1 || !strings.Contains(steps[0].On, "serve_nbd") {
+		t.Errorf("the steps are %+v", steps)
+	}
+}

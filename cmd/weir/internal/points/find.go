@@ -68,13 +68,14 @@ func showFileSearch(p *output.Printer, s api.FileSearch) {
 		p.Line("%s", note)
 	}
 
+	path := output.Escape(s.Path, "")
 	found := s.Found
 	if found == nil {
-		p.Line("%s has not been deleted, truncated or changed since it first appeared in a stored point.", s.Path)
+		p.Line("%s has not been deleted, truncated or changed since it first appeared in a stored point.", path)
 		return
 	}
 
-	p.Line("%s was %s after %s, and by %s.", s.Path, found.Change, pointtime.Zoned(found.Time), pointtime.Zoned(found.By))
+	p.Line("%s was %s after %s, and by %s.", path, found.Change, pointtime.Zoned(found.Time), pointtime.Zoned(found.By))
 	p.Line("To get the version before that, run:")
 	p.Line("  %s", found.Command)
 }
