@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Act is an operator's decision about a group that has not been carried out yet.
@@ -153,7 +154,7 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 
-	st, err := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := statusAfterStart(ctx, g.Cluster.Calls)
 	if err != nil {
 		return ident.GroupID{}, apierr.FromCluster(err)
 	}
@@ -185,6 +186,29 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 
 	return ident.GroupID{}, api.Advise(fmt.Errorf("%w: the cluster holds no point of %s", api.ErrNotFound, orOwn(from, named)),
 		"it has the groups: %s", strings.Join(there, ", "))
+}
+
+// A node that has just started is asked again at this interval, up to this number of times.
+const (
+	startPause    = 100 * time.Millisecond
+	startAttempts = 30
+)
+
+// statusAfterStart returns the cluster's status. It waits briefly while the node knows no ready
+// leader, because a node that has just started lists no groups until it has applied its log.
+func statusAfterStart(ctx context.Context, calls rpc.ProviderClient) (*rpc.StatusReply, error) {
+	for attempt := 1; ; attempt++ {
+		st, err := calls.Status(ctx, &rpc.StatusRequest{})
+		if err != nil {
+			return nil, err
+		}
+
+		isElectedButNotReady := st.GetLeader() == st.GetNode() && st.GetClock() == 0
+		isStarting := st.GetLeader() == "" || isElectedButNotReady
+		if !isStarting || attempt == startAttempts || backoff.Sleep(ctx, startPause) != nil {
+			return st, nil
+		}
+	}
 }
 
 func orOwn(from, named string) string {
