@@ -103,7 +103,8 @@ func (seen *snapshot) isOutForSpace(state string, secondary disk) bool {
 	case !secondary.full:
 		return false
 	case state == api.PairAlone:
-		return secondary.restarting || partner != nil && partner.State != vote.Diverged
+		hasUndivergedPartner := partner != nil && partner.State != vote.Diverged
+		return secondary.restarting || hasUndivergedPartner
 	}
 	return seen.view.StaysOut && seen.view.State != vote.Diverged && partner != nil && partner.Serving
 }

@@ -125,12 +125,14 @@ func newJudgement(f Facts) *judgement {
 		out.LastRound = f.Now.Add(-time.Duration(g.LagSeconds * float64(time.Second)))
 	}
 
+	isStandbyImplied := f.Standby != api.StandbyNone && f.GatewayDisks
+
 	// A gateway knows the time of its newest point only if it has committed one since its start.
 	out.Recovery = api.Recovery{
 		Time:            cmp.Or(g.Committed.Time, head),
 		Loss:            describe.Loss(g),
 		LagLimitSeconds: f.LagLimit.Seconds(),
-		StandbyRequired: f.Standby == api.StandbyRequired || f.Standby != api.StandbyNone && f.GatewayDisks,
+		StandbyRequired: f.Standby == api.StandbyRequired || isStandbyImplied,
 	}
 
 	if describe.Served(f.Cluster) && len(m.GetLive().GetDisks()) > 0 { // its standby disks are its volumes until the failback

@@ -101,7 +101,8 @@ func (pb *pointBuilder) writeSlot(v *newVolume, slot uint64, order []uint64) err
 // flushed it.
 func (pb *pointBuilder) lookUp(w *pendingSlot) error {
 	at, err := pb.reader.Lookup(w.volume, w.slot, pb.e.Number, &w.now)
-	if w.older = w.now; err != nil || at != pb.e.Number {
+	w.older = w.now
+	if err != nil || at != pb.e.Number {
 		return err
 	}
 	w.own = new(w.now)
