@@ -3,7 +3,6 @@ package web
 import (
 	"html/template"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noshell"
 )
 
@@ -19,16 +18,10 @@ func applianceFunctions(onAppliance bool) template.FuncMap {
 
 	return template.FuncMap{
 		"appliance": func() bool { return true },
-		"advice":    adviceLines,
+		"advice":    applianceAdviceBlocks,
 		"adapted":   func(text string) string { return noshell.Advice("", text) },
 		"way":       noshell.WayOf,
 		"remote":    noshell.IsRemote,
 		"commands":  func() string { return noshell.CommandsPath },
 	}
-}
-
-// adviceLines splits advice for a page. The page puts its own note, with a link, below each command
-// that needs one.
-func adviceLines(advice string) []api.AdviceLine {
-	return noshell.Lines(noshell.Advice("", advice))
 }

@@ -5,21 +5,14 @@ import (
 	"context"
 	"net"
 	"net/url"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 )
-
-// hostKinds has the headings of the recipes, in the order of the page.
-var hostKinds = []struct{ id, title string }{
-	{"linux-iscsi", "Linux, iSCSI"}, {"linux-nbd", "Linux, NBD"}, {"multipath", "Linux, dm-multipath"}, {"windows", "Windows"}, {"esxi", "ESXi"},
-	{"qemu", "QEMU"}, {"libvirt-secret", "libvirt, CHAP secret"}, {"libvirt", "libvirt"}, {"libvirt-iscsi", "libvirt, iSCSI"},
-	{"none", "No host can attach it"},
-}
 
 // attachView has the instructions for attaching a volume.
 type attachView struct {
-	Recipes  []titledRecipe
+	Recipes  []recipe.Recipe
 	Volume   string // of a clone that has several
 	Address  string // as the user has entered it
 	Host     string // in the instructions
@@ -27,12 +20,7 @@ type attachView struct {
 	Problem  *api.Problem
 }
 
-type titledRecipe struct {
-	api.AttachRecipe
-	Title string
-}
-
-func attachViewOf(ctx context.Context, v *visit, volume string) attachView {
+func attachViewOf(ctx context.Context, v *visit, volume string, rules api.Access) attachView {
 	out := attachView{Volume: v.query("volume"), Address: v.query("address")}
 	var reachedAt string
 	if v.http.Header.Get("X-Forwarded-For") == "" { // a reverse proxy does not forward iSCSI or NBD
@@ -45,11 +33,9 @@ func attachViewOf(ctx context.Context, v *visit, volume string) attachView {
 		return out
 	}
 
-	for _, kind := range hostKinds {
-		if i := slices.IndexFunc(steps.Steps, func(r api.AttachRecipe) bool { return r.ID == kind.id }); i >= 0 {
-			out.Recipes = append(out.Recipes, titledRecipe{steps.Steps[i], kind.title})
-		}
-	}
+	protocol := recipe.Protocol(volume, rules, v.site.opt.Source.Sessions())
+	volumes := []recipe.Volume{{Name: volume, Protocol: protocol, Steps: steps.Steps}}
+	out.Recipes = recipe.All(recipe.AttachAndDetach, volumes)
 
 	if u, err := url.Parse(cmp.Or(steps.ISCSI, steps.NBD)); err == nil {
 		out.Host = u.Hostname()

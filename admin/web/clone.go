@@ -48,7 +48,8 @@ func openClone(ctx context.Context, v *visit) error {
 	if len(view.Volumes) > 0 {
 		requested := slices.IndexFunc(view.Volumes, func(x api.CloneVolume) bool { return x.Volume == v.query("volume") })
 		view.Volume = view.Volumes[max(requested, 0)]
-		view.Steps = attachViewOf(ctx, v, view.Volume.Export)
+		rules, _ := v.site.opt.Source.Access(ctx, view.Volume.Volume) // they only choose the open fold
+		view.Steps = attachViewOf(ctx, v, view.Volume.Export, rules)
 	}
 
 	v.title = "Clone " + name

@@ -50,7 +50,7 @@ func (s *Site) functions() template.FuncMap {
 		"disk":          diskLabel,
 		"loss":          lossLabel,
 		"contact":       api.ContactLabel,
-		"advice":        api.AdviceLines,
+		"advice":        adviceBlocks,
 		"has":           slices.Contains[[]string],
 		"runbook":       api.RunbookOf,
 		"manual":        func(page string) string { return api.ManualPath + page },

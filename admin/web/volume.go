@@ -70,16 +70,18 @@ func openVolume(ctx context.Context, v *visit) error {
 	f := volumeFrame{
 		Volume:   x,
 		GroupRef: groupRef(g.Group),
-		Steps:    attachViewOf(ctx, v, x.Name),
 		Offer:    diskOfferOf(ctx, v),
 		Copied:   isCopied(g.Group),
 		Away:     g.Elsewhere != nil,
 	}
 
 	f.Packaging, _ = v.site.opt.Source.Packaging(ctx, x.Name) // a role without packaging shows no choice
-	if a, err := v.site.opt.Source.Access(ctx, x.Name); err == nil {
-		f.Access = &a
+	rules, err := v.site.opt.Source.Access(ctx, x.Name)
+	if err == nil {
+		f.Access = &rules
 	}
+
+	f.Steps = attachViewOf(ctx, v, x.Name, rules)
 
 	unattached := len(sessionsOf(v, x)) == 0 && !f.Away
 	standby := standbyLabel(g, x).Mark

@@ -1,0 +1,95 @@
+package recipe
+
+import (
+	"slices"
+	"strings"
+)
+
+// LoginUnitPath is the template of the unit that keeps the login to one target, whose name is the
+// instance. The steps write the file, because an iSCSI host need not have Weir's package.
+const LoginUnitPath = "/etc/systemd/system/weir-login@.service"
+
+// loginUnit is the content of that file.
+//
+// The distribution's own unit tries to log in for two minutes. More retries there would hold up the
+// boot and every user's login. This unit counts as started at once, and keeps trying. iscsiadm
+// exits with 15 if the session exists, and with 21 if the target has no record.
+//
+// The distribution's unit also does not log out at a shutdown if it has failed or had nothing to do
+// at boot, and it has no order with a gateway on the same computer. This unit stops after the
+// users' sessions, and before the network and the gateway. Outside a shutdown, stopping it does
+// nothing.
+//
+// The unit leaves a _netdev mount to systemd, which first stops the services that depend on it.
+// systemd takes any other mount for a local one, and would unmount it only after this unit.
+const loginUnit = `[Unit]
+Description=Login to the Weir volume %i
+Wants=network-online.target
+Before=remote-fs.target libvirt-guests.service
+After=network-online.target iscsid.service iscsi.service multipathd.service
+After=weir-gateway.service weir-gateway2.service weir-up.service
+[Install]
+WantedBy=multi-user.target
+[Service]
+RemainAfterExit=yes
+TimeoutStopSec=10min
+# Repeat the login until the gateway answers.
+ExecStart=/bin/sh -c "while :; do \
+    iscsiadm -m node -T %i --login; \
+    case $$? in 0|15|21) exit 0;; esac; \
+    sleep 5; \
+  done"
+# At a shutdown, unmount the volume as soon as it is unused, and log out.
+ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
+  while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do \
+    for dir in $$dirs; do \
+      findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir || umount $$dir; \
+    done; \
+    sleep 1; \
+  done; \
+  sync; \
+  iscsiadm -m node -T %i --logout"`
+
+// multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
+// gateway is unreachable. Without them, multipathd shortens the wait of open-iscsi to 5 seconds,
+// and then fails the requests. See multipath.conf(5).
+//
+// They also name the map mpathX instead of after its WWID, which has commas on Debian. The device
+// mapper escapes those in the map's name. multipathd then loses track of the map, and never uses a
+// failed path again.
+const multipathSettings = `devices {
+  device {
+    vendor "WEIR"
+    product ".*"
+    no_path_retry 60
+    user_friendly_names yes
+  }
+}`
+
+// preparations has the commands that a host needs only once, for any number of volumes.
+var preparations = map[Kind][]string{
+	LinuxISCSI: writeFile(LoginUnitPath, loginUnit),
+	Multipath:  writeFile("/etc/multipath/conf.d/weir.conf", multipathSettings),
+	Windows:    {"Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI"},
+	ESXi:       {"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list"},
+}
+
+// Preparation returns the commands that a kind of host needs only once. The Lines of each
+// [api.AttachRecipe] begin with them, so that a [Recipe] can take them out. The caller owns the
+// slice.
+func Preparation(kind Kind) []string { return slices.Clone(preparations[kind]) }
+
+// EndFstabLine ends the last line of /etc/fstab, so that a new entry does not become a part of it.
+// A [Recipe] has this command only once.
+const EndFstabLine = `[ ! -s /etc/fstab ] || [ -z "$(tail -c 1 /etc/fstab)" ] || echo >> /etc/fstab`
+
+// writeFile returns the lines of the commands that write a file. The content has no single quote,
+// and its format ignores indentation. A here-document would not end if it were pasted with the
+// indentation of the printed steps.
+func writeFile(path, content string) []string {
+	dir := path[:strings.LastIndex(path, "/")]
+	return slices.Concat(
+		[]string{"mkdir -p " + dir, `printf '%s\n' > ` + path + " '"},
+		strings.Split("  "+strings.ReplaceAll(content, "\n", "\n  "), "\n"),
+		[]string{"'"})
+}
