@@ -27,10 +27,10 @@ const (
 	AttachAndDetach
 )
 
-// Command returns the command that prints the usual recipe for a task. Each name is that of a volume
-// or a group. The command runs on the computer whose gateway serves the volumes.
-func Command(task Task, names ...string) string {
-	command := "weir volume attach " + shell.Join(names...)
+// Command returns the command that prints the usual recipe for a task. It runs on the computer
+// whose gateway serves the volumes.
+func Command(task Task, volumes ...string) string {
+	command := "weir volume attach " + shell.Join(volumes...)
 	switch task {
 	case Replace:
 		return command + " --replace"

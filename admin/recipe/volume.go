@@ -78,6 +78,11 @@ func (v Volume) has(id Kind) bool {
 	return found
 }
 
+// Kinds returns the kinds of host for which the volume has steps.
+func (v Volume) Kinds() []Kind {
+	return slices.DeleteFunc(slices.Clone(Kinds), func(kind Kind) bool { return !v.has(kind) })
+}
+
 // usualKind returns Linux over the volume's protocol, or else the first kind that has commands.
 func (v Volume) usualKind() Kind {
 	preferred := []Kind{LinuxISCSI, LinuxNBD}

@@ -1,7 +1,6 @@
 package packaged
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -18,15 +16,15 @@ import (
 
 // protocol is a way in which a Linux host attaches a volume. The volume has the protocol's name.
 type protocol struct {
-	name    string
-	recipes []string // the printed recipes, in their order; the last one formats and mounts
-	source  string   // the start of the mounted device's path
+	name   string
+	kind   string // the value of --for
+	source string // the start of the mounted device's path
 }
 
 var protocols = []protocol{
-	{"nbd", []string{"linux-nbd"}, "/dev/nbd"},
-	{"iscsi", []string{"linux-iscsi"}, "/dev/sd"},
-	{"multipath", []string{"linux-iscsi", "multipath"}, "/dev/mapper/mpath"},
+	{"nbd", "linux-nbd", "/dev/nbd"},
+	{"iscsi", "linux-iscsi", "/dev/sd"},
+	{"multipath", "multipath", "/dev/mapper/mpath"},
 }
 
 // attachedHost is an emulated Debian 13 that mounts one volume over each protocol, and that can be
@@ -141,37 +139,25 @@ func (a *attachedHost) gatewayHost() *host {
 	return a.gateway
 }
 
-// recipes returns the printed steps for an export and a protocol.
-func (a *attachedHost) recipes(export string, p protocol) (recipes []api.AttachRecipe) {
+// steps returns what weir volume attach prints for a protocol.
+func (a *attachedHost) steps(arguments string, p protocol) printed {
 	a.t.Helper()
-	out, err := a.gatewayHost().try("weir volume attach --json " + export)
+	out, err := a.gatewayHost().try("weir volume attach --for " + p.kind + " " + arguments)
 	check(a.t, err)
-	var printed api.AttachSteps
-	check(a.t, json.Unmarshal([]byte(out), &printed))
-
-	for _, id := range p.recipes {
-		i := slices.IndexFunc(printed.Steps, func(r api.AttachRecipe) bool { return r.ID == id })
-		if i < 0 {
-			a.t.Fatalf("nothing is printed for %s: %s", id, out)
-		}
-		recipes = append(recipes, printed.Steps[i])
-	}
-
-	return recipes
+	return printedBy(out)
 }
 
-// attach runs the printed steps that attach and mount an export, and returns those that detach it.
-func (a *attachedHost) attach(export string, p protocol) (detach []string) {
+// attach runs the printed steps that attach and mount some exports.
+func (a *attachedHost) attach(exports string, p protocol) {
 	a.t.Helper()
-	recipes := a.recipes(export, p)
-	for _, r := range recipes {
-		a.host.runPrinted(r.Lines)
-	}
-
-	last := recipes[len(recipes)-1]
 	a.host.run("printf '# a last line without its end' >>/etc/fstab")
-	a.host.runPrinted(slices.Concat(last.Format, last.Mount))
-	return last.Detach
+	a.host.attachAsPrinted(a.steps(exports, p))
+}
+
+// detachCommands returns the printed commands that detach some exports.
+func (a *attachedHost) detachCommands(exports string, p protocol) []string {
+	a.t.Helper()
+	return a.host.commandsOf(a.steps(exports+" --detach", p), toDetach)
 }
 
 // forEach returns a script that has one line for each volume. %[1]s stands for the volume's name.

@@ -5,6 +5,19 @@ import (
 	"strings"
 )
 
+// The headings of the printed steps.
+const (
+	withMultipath = "Linux with dm-multipath"
+	overNBD       = "Linux over NBD"
+
+	toRemove  = "Remove the old attachment"
+	toPrepare = "Prepare the host"
+	toAttach  = "Attach the volume"
+	toFormat  = "Create a file system"
+	toMount   = "Mount the volume"
+	toDetach  = "Detach the volume"
+)
+
 // printed is a part of a command's output. The lines below a heading are indented further than it.
 type printed []string
 
@@ -31,6 +44,17 @@ func (p printed) below(heading string) printed {
 func (h *host) paste(p printed, headings ...string) {
 	h.t.Helper()
 	h.runPrinted(h.commandsOf(p, headings...))
+}
+
+// attachAsPrinted runs the blocks of one recipe that attach and mount its volumes.
+func (h *host) attachAsPrinted(recipe printed) {
+	h.t.Helper()
+	for _, block := range []string{toPrepare, toAttach, toFormat, toMount} {
+		required := block == toAttach || block == toMount
+		if required || len(recipe.below(block)) > 0 {
+			h.paste(recipe, block)
+		}
+	}
 }
 
 // runPrinted stops at the first command that fails. Like a login shell, it ignores the failures

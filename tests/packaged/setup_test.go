@@ -54,7 +54,7 @@ func TestSetUp(t *testing.T) {
 	checkClosedPoints(standby, source)
 
 	// The first attached volume opens the port that the set-up has left closed.
-	source.run("weir volume create web 8M --protect", "iscsi: :3260", "Restart weir-gateway", "/data/disks/web-", "10.1.0.2:3260")
+	source.run("weir volume create web 8M --protect; weir volume attach web", "iscsi: :3260", "Restart weir-gateway", "/data/disks/web-", "10.1.0.2:3260")
 	source.run("weir wait web; weir setup source --dry-run", "on 1 disk", unchanged)
 	standby.fails("weir volume create web 8M --protect", "not a source host")
 

@@ -29,6 +29,7 @@ type situation struct {
 // The order lets the boot that one row needs follow the power-off of the row before.
 var situations = []situation{
 	{"resize", false, resizeWhileFlushesWait},
+	{"several", false, shareStepsBetweenVolumes},
 	{"remote", false, powerOffWithRemoteGateway},
 	{"points", false, restartWithClone},
 	{"away", false, powerOffWithoutGateway},
@@ -80,6 +81,37 @@ func runSituations(t *testing.T, rows []situation) {
 	for _, row := range rows {
 		testenv.Progress(t, "situation %s", row.name)
 		a.during("in situation "+row.name, func() { row.run(a) })
+	}
+}
+
+// shareStepsBetweenVolumes attaches, replaces and detaches two volumes with one recipe each time.
+// The host removes its multipath maps with the steps for plain iSCSI, which Weir prints by default.
+func shareStepsBetweenVolumes(a *attachedHost) {
+	a.awaitMounts()
+	for _, p := range a.protocols {
+		one, two := p.name+"-one", p.name+"-two"
+		both := one + " " + two
+		forBoth := func(command string) string { return "for v in " + both + "; do " + command + "; done" }
+		a.gateway.run(forBoth("weir volume create $v 16M --protect --nbd --host " + hostAddress + " --group " + a.group()))
+
+		usual := p
+		if p.kind == "multipath" {
+			usual.kind = "linux-iscsi"
+		}
+
+		a.attach(both, p)
+		a.host.run(forBoth("findmnt -no SOURCE /mnt/$v | grep ^" + p.source + "; echo $v >/mnt/$v/name; sync -f /mnt/$v"))
+
+		a.host.paste(a.steps(both+" --replace", usual), toRemove)
+		a.host.run(forBoth("if mountpoint -q /mnt/$v || ls /dev/disk/by-path | grep $v; then exit 1; fi"))
+		a.host.attachAsPrinted(a.steps(both+" --replace", p))
+		a.host.run(forBoth(`grep -x $v /mnt/$v/name; test "$(grep -c " /mnt/$v " /etc/fstab)" = 1`))
+
+		a.host.runPrinted(a.detachCommands(both, usual))
+		a.host.run(forBoth("if grep /mnt/$v /etc/fstab /proc/mounts; then exit 1; fi"))
+		if maps := a.host.number("dmsetup ls --target multipath | grep -c mpath || true"); maps > 1 {
+			a.t.Errorf("%s: the host still has %d multipath maps", p.name, maps)
+		}
 	}
 }
 
@@ -176,9 +208,9 @@ func restartWithClone(a *attachedHost) {
 	a.host.run(a.forEach("echo live >/mnt/%[1]s/state"))
 
 	for _, p := range a.protocols {
-		detach := a.attach(p.name+"@before", p)
+		a.attach(p.name+"@before", p)
 		a.host.run(fmt.Sprintf("grep -x old /mnt/%s@before/state", p.name))
-		a.host.runPrinted(detach)
+		a.host.runPrinted(a.detachCommands(p.name+"@before", p))
 
 		a.attach(p.name+"@rescue", p)
 		a.host.run(fmt.Sprintf("grep -x old /mnt/%[1]s@rescue/state; echo clone >/mnt/%[1]s@rescue/state", p.name))
@@ -201,8 +233,7 @@ func detachWhileMountedElsewhere(a *attachedHost) {
 	a.host.run(a.forEach("umount /mnt/%[1]s; mkdir -p /srv/%[1]s; mount $(grep ' /mnt/%[1]s ' /etc/fstab | cut -d ' ' -f 1) /srv/%[1]s"))
 
 	for _, p := range a.protocols {
-		recipes := a.recipes(p.name, p)
-		detach := recipes[len(recipes)-1].Detach
+		detach := a.detachCommands(p.name, p)
 
 		a.host.run(fmt.Sprintf("echo cached >/srv/%s/unsynced; cp /etc/fstab /run/fstab", p.name))
 		out, err := a.host.try("set +o pipefail\n" + strings.Join(detach, "\n"))

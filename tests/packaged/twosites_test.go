@@ -24,15 +24,6 @@ const (
 	hostAddress    = "10.1.0.5"
 )
 
-// The headings of the printed steps.
-const (
-	overISCSI     = "Linux over iSCSI"
-	withMultipath = "Linux with dm-multipath"
-	overNBD       = "Linux over NBD"
-	toFormat      = "Only while the volume is empty"
-	toMount       = "To mount"
-)
-
 // twoSites is the state of TestTwoSites. The volume web is attached over iSCSI with dm-multipath,
 // and db over NBD.
 type twoSites struct {
@@ -114,11 +105,8 @@ func (s *twoSites) protectFirstVolume() {
 	token := joinToken.FindString(s.page.Run("setup standby"))
 	s.page.Replace("TOKEN", "'> "+token[:70]+"\n> "+token[70:]+"'") // as a reply to a mail quotes it
 	s.next("setup source")
-	steps := s.next("create web")
-	s.host.paste(steps, overISCSI)
-	s.host.paste(steps, withMultipath)
-	s.host.paste(steps, withMultipath, toFormat)
-	s.host.paste(steps, withMultipath, toMount)
+	s.host.paste(s.next("create web"), "To save the secret")
+	s.host.attachAsPrinted(s.next("attach web"))
 	s.expectOnlyPath(gatewayAddress)
 	s.host.run("echo first >/mnt/web/note; sync")
 	s.next("wait web")
@@ -163,10 +151,7 @@ func (s *twoSites) adoptDisk() {
 
 func (s *twoSites) addVolumeOverNBD() {
 	s.next("setup standby --nbd")
-	steps := s.next("create db")
-	s.host.paste(steps, overNBD)
-	s.host.paste(steps, overNBD, toFormat)
-	s.host.paste(steps, overNBD, toMount)
+	s.host.attachAsPrinted(s.next("create db"))
 	s.db = s.host.startWriter("db")
 }
 
@@ -218,10 +203,11 @@ func (s *twoSites) failOver() {
 	s.standby.await("weir status | grep unreachable")
 	lastWeb, lastDB := s.web.abandon(), s.db.abandon()
 
-	steps := s.next("failover")
-	s.web.removeAttachment(steps, withMultipath)
-	s.db.removeAttachment(steps, overNBD)
-	s.attach(steps.below("to attach volume web"), steps.below("to attach volume db"))
+	s.next("failover")
+	steps := s.next("--replace")
+	s.web.removeAttachment(steps.below(withMultipath))
+	s.db.removeAttachment(steps.below(overNBD))
+	s.attach(steps)
 	s.expectOnlyPath(standbyAddress)
 	s.host.expectHistory("web", sentWeb, lastWeb+1) // a write may have arrived without its acknowledgement
 	s.host.expectHistory("db", sentDB, lastDB+1)
@@ -230,13 +216,10 @@ func (s *twoSites) failOver() {
 }
 
 // attach attaches and mounts both volumes, which have file systems.
-func (s *twoSites) attach(web, db printed) {
+func (s *twoSites) attach(steps printed) {
 	s.t.Helper()
-	s.host.paste(web, overISCSI)
-	s.host.paste(web, withMultipath)
-	s.host.paste(web, withMultipath, toMount)
-	s.host.paste(db, overNBD)
-	s.host.paste(db, overNBD, toMount)
+	s.host.attachAsPrinted(steps.below(withMultipath))
+	s.host.attachAsPrinted(steps.below(overNBD))
 }
 
 // returnHomeGateway starts the outdated gateway where the host can reach it. The writers would
@@ -255,14 +238,14 @@ func (s *twoSites) failBack() {
 	s.next("forget db")
 	s.next("--hold")
 	s.next("--yes")
-	steps := printedBy(s.page.Await("--status", 0))
+	steps := s.next("--detach")
 	s.awaitWrites()
 	lastWeb, lastDB := s.web.stop(), s.db.stop()
-	s.host.paste(steps, "to detach volume web from "+withMultipath)
-	s.host.paste(steps, "to detach volume db from "+overNBD)
+	s.host.paste(steps, "Linux over iSCSI", toDetach)
+	s.host.paste(steps, overNBD, toDetach)
 	s.next("failback web")
 
-	s.attach(s.next("attach web"), printedBy(s.source.run("weir volume attach db")))
+	s.attach(s.next("attach web db"))
 	s.expectOnlyPath(gatewayAddress)
 	s.host.expectHistory("web", lastWeb, lastWeb)
 	s.host.expectHistory("db", lastDB, lastDB)

@@ -54,9 +54,9 @@ func (w *writer) abandon() int {
 
 // removeAttachment runs the printed commands for the volume of an abandoned writer. Where they tell
 // the operator to stop the programs that use the disk, it waits until the writer has ended.
-func (w *writer) removeAttachment(p printed, kindOfHost string) {
+func (w *writer) removeAttachment(recipe printed) {
 	w.t.Helper()
-	commands := w.commandsOf(p, "to remove the old attachment of volume "+w.volume, kindOfHost)
+	commands := w.commandsOf(recipe, toRemove)
 	note := slices.IndexFunc(commands, func(line string) bool { return strings.Contains(line, "Stop the programs that use the disk") })
 	if note < 0 {
 		w.t.Fatalf("these commands do not say when to stop the programs:\n%s", strings.Join(commands, "\n"))

@@ -290,7 +290,7 @@ func TestGuidePair(t *testing.T) {
 	host.acked.Store(acked)
 	host.awaitWrites()
 	r.Await("status", 0)
-	s.weir("gw1", 0, "GATEWAY="+harness.SpareAddress+":10809", "volume", "attach", "web")
+	s.weir("gw1", 0, "GATEWAY="+harness.SpareAddress+":10809", "volume", "attach", "web", "--for", "linux-nbd")
 	s.weir("gw1", 5, "already has the partner", "pair", "init")
 	s.weir("gw2", 0, "secondary; paired", "status", "--check")
 	s.get("gw2", "/metrics", "\nweir_pair_primary 0\n")

@@ -358,7 +358,7 @@ func TestPairServesQEMUBehindAFirewall(t *testing.T) {
 		run(t, r.ctx, r.net.On(name, "nft", firewall)...)
 	}
 
-	options := regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(r.onPrimary("volume", "attach", "v"))
+	options := regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(r.onPrimary("volume", "attach", "v", "--for", "qemu"))
 	orders, output := r.background(r.net.On("p1", "stdbuf", "-oL", "qemu-io", "--image-opts", options)...)
 	var want []byte
 	write := func() (done func() bool) {

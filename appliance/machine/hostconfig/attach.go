@@ -155,7 +155,7 @@ func (a *attachment) qemu(uri string, tls bool) api.AttachRecipe {
 	r := api.AttachRecipe{ID: "qemu", On: "QEMU, as options of its command line", Detach: a.detachFromQEMU()}
 	var object, creds string
 	if tls {
-		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
+		r.On += "; the files ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
 		object, creds = tlsObject+" ", tlsOption
 	}
 	r.Lines = []string{object + a.blockdev("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds)}

@@ -8,6 +8,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -71,10 +72,8 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 
 	// PowerShell cannot add a static target, and QAddTarget takes no port. T keeps the target after
 	// a restart, and * selects a default.
-	r.Lines = []string{
-		"Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
-		fmt.Sprintf("iscsicli AddTarget %s * %s %s 0 T * * * * * * * * * 0", name, shell.PowerShell(u.Hostname()), u.Port()),
-	}
+	r.Lines = append(recipe.Preparation(recipe.Windows),
+		fmt.Sprintf("iscsicli AddTarget %s * %s %s 0 T * * * * * * * * * 0", name, shell.PowerShell(u.Hostname()), u.Port()))
 
 	// Under the default policy of Windows Server, a shared disk arrives offline and read-only.
 	r.Mount = []string{sessions + " | Get-Disk | Set-Disk -IsOffline $false"}
@@ -124,7 +123,7 @@ func (a *attachment) esxi(iqn string, u *url.URL) api.AttachRecipe {
 	target := " --adapter=ADAPTER --address=" + shell.Word(u.Host) + " --name=" + shell.Word(iqn)
 	r := api.AttachRecipe{ID: "esxi", On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote()}
 	r.SaveSecret = a.saveSecret()
-	r.Lines = []string{"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list", "esxcli iscsi adapter discovery statictarget add" + target}
+	r.Lines = append(recipe.Preparation(recipe.ESXi), "esxcli iscsi adapter discovery statictarget add"+target)
 	r.Detach = []string{"# First stop the VMs on the datastore, and unmount it."}
 
 	removed := target

@@ -2,9 +2,11 @@ package hostconfig
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -23,19 +25,16 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 
 	r := api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD, with Weir's package installed, as root; the disk is " + disk}
 	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+a.export, "GATEWAY="+gateway) + " > " + settings}
-	force := shell.Join("weir", "volume", "detach", "--force", disk) // ends the requests that wait for the gateway
-	r.Detach = []string{"# If the gateway is lost, remove the # from the next line.", "# " + force}
-	release := a.unmount(dir) + " && " + isNotMounted(disk)
+	r.Detach = a.detachLinuxNBD(name)
 	start := []string{
 		"# The last command waits for the gateway. If it does not return, this shows why in another terminal:",
-		"#   journalctl -u " + unit,
+		"#   journalctl -u 'weir-attach@*'",
 		"systemctl restart " + unit,
 	}
 
 	if a.isPoint { // it may be gone at the next boot
 		r.Lines = append(r.Lines, start...)
 		r.Mount = a.mountPoint("disk="+disk, dir)
-		r.Detach = append(r.Detach, a.ifReleased(release, []string{"systemctl stop " + unit, "rm " + settings})...)
 		return r
 	}
 
@@ -49,23 +48,34 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	entry := disk + " " + dir + " auto _netdev,nofail,x-systemd.after=" + unit + ".service 0 0"
 	entryPattern := "^" + strings.ReplaceAll(disk, ".", `\.`) + " "
 	r.Mount = []string{
-		endFstabLine,
+		recipe.EndFstabLine,
 		"grep -qs " + shell.Word(entryPattern) + " /etc/fstab || echo " + shell.Word(entry) + " >> /etc/fstab",
 		"systemctl daemon-reload",
 		"mkdir -p " + dir + " && mount " + dir,
 	}
 
+	return r
+}
+
+// detachLinuxNBD returns the commands that detach the instance name of weir-attach@.service.
+func (a *attachment) detachLinuxNBD(name string) []string {
+	const variables = `dir=/mnt/$1 disk=/run/weir-attach/$1/disk unit=weir-attach@$1`
+	const force = `weir volume detach --force "$disk"` // ends the requests that wait for the gateway
+	const disable = `systemctl disable --now "$unit"`
+	const removeSettings = `rm "/etc/weir/attach-$1.conf"`
+
 	if a.outdated {
-		r.Detach = []string{force, a.otherMountsNote(), "umount " + dir, "systemctl disable --now " + unit}
-		return r
+		body := []string{variables, force, a.otherMountsNote(), `umount "$dir"`, disable}
+		return callFunction("remove_nbd", body, name)
 	}
 
-	removeUnit := []string{
-		"systemctl disable --now " + unit,
-		"sed -i " + shell.Word(`\|`+entryPattern+"|d") + " /etc/fstab",
-		"systemctl daemon-reload",
-		"rm " + settings,
+	detach := []string{disable, `sed -i "\|^$disk |d" /etc/fstab`, "systemctl daemon-reload", removeSettings}
+	if a.isPoint {
+		detach = []string{`systemctl stop "$unit"`, removeSettings}
 	}
-	r.Detach = append(r.Detach, a.ifReleased(release, removeUnit)...)
-	return r
+
+	body := slices.Concat(
+		[]string{variables, "# If the gateway is lost, remove the # from the next line.", "# " + force},
+		a.ifReleased(append(a.unmount(), isNotMounted(`"$disk"`)), detach))
+	return callFunction("detach_nbd", body, name)
 }

@@ -51,7 +51,7 @@ func (a *attachment) detachSteps(iqn string) (steps []api.HostSteps) {
 
 // hostKinds has a short heading for each recipe that attaches a disk.
 var hostKinds = map[string]string{
-	"linux-iscsi": "Linux over iSCSI, without dm-multipath",
+	"linux-iscsi": "Linux over iSCSI",
 	"multipath":   "Linux with dm-multipath",
 	"linux-nbd":   "Linux over NBD",
 	"windows":     "Windows",

@@ -5,17 +5,16 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
-
-// endFstabLine ends the last line of /etc/fstab, so that a new entry does not become a part of it.
-const endFstabLine = `[ ! -s /etc/fstab ] || [ -z "$(tail -c 1 /etc/fstab)" ] || echo >> /etc/fstab`
 
 // scsiDisk says how a Linux host finds a volume that it has attached over iSCSI.
 type scsiDisk struct {
 	iqn      string
 	find     string // commands that set the shell variable disk
 	idPrefix string // the start of the name in /dev/disk/by-id that has the volume's identity
+	isPath   bool   // the disk is a SCSI device, which multipathd may have taken
 }
 
 // addFileSystem adds the commands for a file system on Linux.
@@ -37,12 +36,19 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 		d.find,
 		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") +
 			` -samefile "$disk" | head -n 1)`,
-		endFstabLine,
-		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" ` + shell.Word(entry) + " >> /etc/fstab",
-		withSystemd("systemctl daemon-reload"),
-		"mkdir -p " + dir + ` && mount "${id:?udev has no name for $disk; ` +
-			`if multipathd has taken the disk, use the steps for dm-multipath}"`,
 	}
+
+	// udev marks a path before multipathd has built its map, which then takes over the name.
+	if d.isPath {
+		r.Mount = append(r.Mount, `if udevadm info "$disk" | grep -q DM_MULTIPATH_DEVICE_PATH=1; then id=; fi`)
+	}
+
+	r.Mount = append(r.Mount,
+		recipe.EndFstabLine,
+		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" `+shell.Word(entry)+" >> /etc/fstab",
+		withSystemd("systemctl daemon-reload"),
+		"mkdir -p "+dir+` && mount "${id:?udev has no name for $disk; `+
+			`if multipathd has taken the disk, use the steps for dm-multipath}"`)
 }
 
 // mountPoint returns the commands that mount a point or a clone until the next boot. findDisk sets
@@ -80,13 +86,14 @@ func (a *attachment) removeOverlay() string {
 	return "{ [ ! -e /dev/mapper/" + a.overlayName() + " ] || dmsetup remove --retry " + a.overlayName() + "; }"
 }
 
-// unmount returns a command that succeeds if nothing is mounted at dir any more.
-func (a *attachment) unmount(dir string) string {
-	command := "{ ! grep -qF " + shell.Word(" "+dir+" ") + " /proc/mounts || umount " + shell.Word(dir) + "; }"
+// unmount returns commands that succeed if nothing is mounted any more at the directory in the
+// shell variable dir.
+func (a *attachment) unmount() []string {
+	commands := []string{`{ ! grep -qF " $dir " /proc/mounts || umount "$dir"; }`}
 	if a.readOnly {
-		command += " && " + a.removeOverlay()
+		commands = append(commands, a.removeOverlay())
 	}
-	return command
+	return commands
 }
 
 // isNotMounted returns a command that prints the mount points on some devices and on those that are
@@ -95,15 +102,32 @@ func isNotMounted(devices string) string {
 	return "! lsblk -nro MOUNTPOINT " + devices + " 2>/dev/null | grep ."
 }
 
-// ifReleased returns commands that detach a disk only if the command release succeeds. Detaching a
-// mounted disk loses its cached writes, and a host that is half detached does not unmount it safely
-// at a shutdown.
-func (a *attachment) ifReleased(release string, detach []string) []string {
-	const refusal = "The disk is still in use, so it stays attached. Unmount it, and repeat these commands."
+// ifReleased returns commands that detach a disk only if all commands of release succeed. Detaching
+// a mounted disk loses its cached writes, and a host that is half detached does not unmount it
+// safely at a shutdown.
+func (a *attachment) ifReleased(release, detach []string) []string {
+	const refusal = `echo "The disk of $dir is still in use, so it stays attached. ` +
+		`Unmount it, and repeat these commands." >&2`
 	return slices.Concat(
-		[]string{a.otherMountsNote(), "if " + release + "; then"},
-		detach,
-		[]string{"else echo " + shell.Word(refusal) + " >&2; false; fi"})
+		[]string{a.otherMountsNote()},
+		strings.Split("if "+strings.Join(release, " &&\n  "), "\n"),
+		[]string{"then"},
+		indent(detach),
+		[]string{"else", "  " + refusal, "  false", "fi"})
+}
+
+// callFunction returns commands that define a shell function, and call it in their last line. A
+// recipe for several volumes has equal definitions only once.
+func callFunction(name string, body []string, arguments ...string) []string {
+	return slices.Concat([]string{name + "() {"}, indent(body), []string{"}", name + " " + shell.Join(arguments...)})
+}
+
+func indent(lines []string) []string {
+	indented := make([]string, len(lines))
+	for i, line := range lines {
+		indented[i] = "  " + line
+	}
+	return indented
 }
 
 func (a *attachment) otherMountsNote() string {
@@ -115,16 +139,15 @@ func (a *attachment) otherMountsNote() string {
 		"Remove your own lines for it from /etc/fstab."
 }
 
-// removeFstabEntry returns the commands that remove the line that addFileSystem has added. The
-// line of an outdated volume stays, because the volume has the same identity at its new gateway.
-func (a *attachment) removeFstabEntry(iqn string) []string {
-	if a.isPoint || a.outdated {
+// removeFstabEntry returns the commands that remove the line that addFileSystem has added for the
+// target in the shell variable target.
+func (a *attachment) removeFstabEntry() []string {
+	if a.isPoint {
 		return nil
 	}
 
-	pattern := strings.ReplaceAll(loginUnitOf(iqn), ".", `\.`)
 	return []string{
-		"[ ! -e /etc/fstab ] || sed -i " + shell.Word("/"+pattern+"/d") + " /etc/fstab",
+		`[ ! -e /etc/fstab ] || sed -i "/` + loginUnitOf("$target") + `/d" /etc/fstab`,
 		withSystemd("systemctl daemon-reload"),
 	}
 }

@@ -2,8 +2,10 @@ package hostconfig
 
 import (
 	"net/url"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -19,7 +21,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		SaveSecret: a.saveSecret(),
 	}
 
-	r.Lines = []string{node + ",1 -o new"}
+	r.Lines = append(recipe.Preparation(recipe.LinuxISCSI), node+",1 -o new")
 	set := func(key, value string) {
 		r.Lines = append(r.Lines, node+" -o update -n node."+key+" -v "+value)
 	}
@@ -46,22 +48,45 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	}
 
 	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
-	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-"})
-
-	unmount := a.unmount("/mnt/" + a.export)
-	if a.outdated { // the logout fails the requests for which umount would wait
-		r.Detach = append(a.removeLogin(iqn), a.otherMountsNote(), unmount)
-		return r
-	}
-
-	r.Detach = a.ifReleased(unmount+" && "+isNotMounted(allPaths(iqn)), a.removeLogin(iqn))
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-", isPath: true})
+	r.Detach = a.detachOpenISCSI(iqn)
 	return r
 }
 
-// removeLogin returns the commands that log out of a target, and keep the host from logging in again.
-func (a *attachment) removeLogin(iqn string) []string {
-	commands := []string{stopLoginUnit(iqn), iscsiNodes(iqn) + " --logout", iscsiNodes(iqn) + " -o delete"}
-	return append(commands, a.removeFstabEntry(iqn)...)
+// detachOpenISCSI returns the commands that detach a target, with or without dm-multipath. They
+// must handle both, because the gateway cannot know whether multipathd has taken the disk.
+//
+// A map that outlives the logout would accept the volume at another gateway as a new path, under an
+// old cache. A host with a map therefore logs out only after it has removed the map.
+func (a *attachment) detachOpenISCSI(iqn string) []string {
+	const paths = `/dev/disk/by-path/*-iscsi-"$target"-lun-0`
+	const removeMap = `{ [ -z "$map" ] || multipath -R 5 -f "$map"; }`
+	findMap := []string{
+		"dir=$1 target=$2 map=",
+		"device=$(realpath " + paths + " 2>/dev/null | head -n 1)",
+		`for holder in /sys/block/"${device##*/}"/holders/*/dm; do`,
+		`  if grep -qs ^mpath- "$holder/uuid"; then map=$(cat "$holder/name"); fi`,
+		"done",
+	}
+
+	logout := []string{`iscsiadm -m node -T "$target" --logout`, `iscsiadm -m node -T "$target" -o delete`}
+	arguments := []string{"/mnt/" + a.export, iqn}
+	if !a.outdated {
+		release := append(a.unmount(), isNotMounted(paths), removeMap)
+		detach := slices.Concat(stopLoginUnit(), logout, a.removeFstabEntry())
+		return callFunction("detach_iscsi", slices.Concat(findMap, a.ifReleased(release, detach)), arguments...)
+	}
+
+	// Either branch fails the requests for which umount would wait. The line in /etc/fstab stays,
+	// because the volume has the same identity at its new gateway.
+	failRequests := slices.Concat(
+		[]string{`if [ -n "$map" ]; then`, `  multipathd disablequeueing map "$map"`, "else"},
+		indent(logout),
+		[]string{"fi"})
+
+	logoutAfterMap := slices.Concat([]string{`if [ -n "$map" ]; then`}, indent(logout), []string{"fi"})
+	release := a.ifReleased(append(a.unmount(), removeMap), logoutAfterMap)
+	return callFunction("remove_iscsi", slices.Concat(findMap, stopLoginUnit(), failRequests, release), arguments...)
 }
 
 // allPaths returns a shell pattern for the devices of a target at all addresses.
@@ -77,41 +102,23 @@ func awaitPath(variable, iqn string, u *url.URL) string {
 	return variable + "=" + shell.Word(link) + `; for i in $(seq 60); do [ -e "$` + variable + `" ] || sleep 1; done`
 }
 
-// multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
-// gateway is unreachable. Without them, multipathd shortens the wait of open-iscsi to 5 seconds,
-// and then fails the requests. See multipath.conf(5).
-//
-// They also name the map mpathX instead of after its WWID, which has commas on Debian. The device
-// mapper escapes those in the map's name. multipathd then loses track of the map, and never uses a
-// failed path again.
-const multipathSettings = `devices {\n  device {\n    vendor "WEIR"\n    product ".*"\n    no_path_retry 60\n    user_friendly_names yes\n  }\n}\n`
-
 // multipath names the disk by its device. The WWID that scsi_id prints is not the one that Debian's
 // udev rules give to multipath.
 func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
-	r := api.AttachRecipe{ID: "multipath", On: "Linux with dm-multipath, after the login; needed on every host on which multipathd takes the disk"}
-	r.Lines = []string{
-		"mkdir -p /etc/multipath/conf.d",
-		"printf " + shell.Word(multipathSettings) + " > /etc/multipath/conf.d/weir.conf",
+	r := api.AttachRecipe{
+		ID:     "multipath",
+		On:     "Linux with dm-multipath, after the login; needed on every host on which multipathd takes the disk",
+		Detach: a.detachOpenISCSI(iqn),
+	}
+
+	r.Lines = append(recipe.Preparation(recipe.Multipath),
 		awaitPath("device", iqn, u),
 		`multipath -a "$(realpath "$device")"`,
 		"multipath",
-		"multipathd reconfigure",
-	}
+		"multipathd reconfigure")
 
 	anyPath := `"$(realpath ` + allPaths(iqn) + ` | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
 	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPrefix: "dm-uuid-mpath-"})
-	r.Detach = []string{findMap}
-
-	if a.outdated {
-		r.Detach = append(r.Detach, `multipathd disablequeueing map "$map"`)
-	}
-
-	// A map that is still in use cannot be removed. It would accept the volume at another gateway
-	// as a new path, under an old cache. The logout therefore depends on the steps before it.
-	const removeMap = `{ [ -z "$map" ] || multipath -R 5 -f "$map"; }`
-	release := a.unmount("/mnt/"+a.export) + " && " + removeMap
-	r.Detach = append(r.Detach, a.ifReleased(release, a.removeLogin(iqn))...)
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,11 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/machine/attach"
-	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -34,23 +32,33 @@ type attachFlags struct {
 
 func attachCommand(r *cli.Remote) *cobra.Command {
 	f := &attachFlags{}
+	steps := &stepsFlags{}
 	c := &cobra.Command{
-		Use:   "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]",
+		Use:   "attach VOLUME|VOLUME@POINT... [--device /dev/nbdN|auto]",
 		Short: "Attach a volume to this host, or print how other hosts attach it",
-		Args:  cobra.ExactArgs(1),
-		Long: "Without --device, the command prints how to attach the volume from Linux, QEMU, Windows and ESXi.\n\n" +
+		Long: "Without --device, the command prints the steps that attach the volumes to one host. They are for Linux and the\n" +
+			"protocol in use, unless --for names another kind of host. A name that no volume has may be that of a group.\n\n" +
 			"With --device, it attaches the volume through the NBD client of the Linux kernel, which needs root and the module nbd.\n" +
 			"The device remains after the command ends. With --stay, the command keeps running: it waits for the gateway,\n" +
 			"restores broken connections, and grows the device with the volume. When it is started again, it takes over the device\n" +
 			"that it attached earlier. The service weir-attach@NAME runs it in this way.",
+		Example: "  weir volume attach web db\n  weir volume attach web --for windows\n  weir volume attach --group shop --detach",
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.Device == "" {
-				return cli.Call(r, attachInstructions, showInstructions)(c, args)
+				return steps.run(c, r, args)
+			}
+
+			if i := slices.IndexFunc(stepsFlagNames, c.Flags().Changed); i >= 0 {
+				return fmt.Errorf("%w: --%s is for printed steps, and excludes --device", exit.ErrUsage, stepsFlagNames[i])
+			}
+			if len(args) != 1 {
+				return fmt.Errorf("%w: --device needs exactly one volume", exit.ErrUsage)
 			}
 			return f.run(c, r, args[0])
 		},
 	}
 
+	steps.flags(c)
 	p := c.Flags()
 	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for the first free device")
 	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: ask the daemon)")
@@ -186,59 +194,4 @@ func detachCommand() *cobra.Command {
 		"like --when-unused; but during a shutdown, wait up to 10 minutes for the device's users, "+
 			"unmount it, and detach it")
 	return c
-}
-
-// attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
-func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.AttachSteps, error) {
-	export, err := lookup.Export(c, d, args[0])
-	if err != nil {
-		return api.AttachSteps{}, err
-	}
-
-	// The daemon has the steps for a volume or a clone, which its pages show too.
-	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: export}); err == nil {
-		return steps, nil
-	}
-
-	// The steps for a point, and all steps for an older daemon, follow from the volume.
-	volume, point, isPoint := strings.Cut(export, "@")
-	v, err := d.Volume(c.Context(), volume)
-	if err != nil {
-		return api.AttachSteps{}, err
-	}
-
-	access, err := d.Access(c.Context(), volume)
-	if err != nil {
-		return api.AttachSteps{}, err
-	}
-	if !isPoint {
-		return hostconfig.AttachVolume(export, v, access), nil
-	}
-
-	if steps, err := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume}); err == nil {
-		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
-	}
-	return hostconfig.AttachPoint(export, appliance.PointInTarget(point), v, access), nil
-}
-
-func showInstructions(p *output.Printer, in api.AttachSteps) {
-	for i, s := range in.Steps {
-		if i > 0 {
-			p.Line("")
-		}
-		p.Line("%s", s.On)
-		showLines(p, "", s.Lines)
-		showLines(p, "Only while the volume is empty, create a file system:", s.Format)
-		showLines(p, "To mount its file system:", s.Mount)
-		showLines(p, "To detach it:", s.Detach)
-	}
-}
-
-func showLines(p *output.Printer, heading string, lines []string) {
-	if heading != "" && len(lines) > 0 {
-		p.Line("  %s", heading)
-	}
-	for _, l := range lines {
-		p.Line("    %s", l)
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/setup"
@@ -18,10 +19,11 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-const protectHelp = "With --protect, the volume also gets a group of its own, a CHAP secret and a standby disk, and the command prints the steps\n" +
-	"for the host. To put several volumes of one machine into one group, give each the same --group. If weir setup has left\n" +
+const protectHelp = "With --protect, the volume also gets a group of its own, a CHAP secret and a standby disk, and the command says how a\n" +
+	"host attaches it. To put several volumes of one machine into one group, give each the same --group. If weir setup has left\n" +
 	"the gateway's port closed, the command opens it."
 
 // protectFlags holds the flags of weir volume create --protect.
@@ -33,7 +35,7 @@ type protectFlags struct {
 
 func (f *protectFlags) flags(c *cobra.Command) {
 	p := c.Flags()
-	p.BoolVar(&f.on, "protect", false, "also create its group, a CHAP secret and a standby disk, and print the steps for the host")
+	p.BoolVar(&f.on, "protect", false, "also create its group, a CHAP secret and a standby disk, and say how a host attaches it")
 	p.StringArrayVar(&f.hosts, "host", nil, "with --protect: admit only this `ADDRESS[,ro]` or network; may be repeated")
 	p.BoolVar(&f.nbd, "nbd", false, "with --protect: let the hosts attach over NBD, which has no secrets and therefore needs --host")
 	p.StringVar(&f.standby, "standby", "", "with --protect: `[NODE:]PLACE` of the standby disk, a directory or a blank disk (default: the cluster's directory)")
@@ -151,17 +153,26 @@ func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 	}
 
 	p.Line("")
-	showInstructions(p, api.AttachSteps{Steps: withSecret(v.Steps, v.CHAPSecret)})
+	showNextSteps(p, v)
 }
 
-// withSecret returns recipes that begin by saving the secret.
-func withSecret(recipes []api.AttachRecipe, secret string) []api.AttachRecipe {
-	recipes = slices.Clone(recipes)
-	for i, recipe := range recipes {
-		if recipe.SaveSecret != "" {
-			save := strings.Replace(recipe.SaveSecret, "SECRET", secret, 1)
-			recipes[i].Lines = append([]string{save}, recipe.Lines...)
-		}
+// showNextSteps prints the steps for NBD. Those for iSCSI are long enough to scroll the secret off
+// the screen, so they stay with weir volume attach.
+func showNextSteps(p *output.Printer, v workflow.ProtectedVolume) {
+	attach := recipe.Command(recipe.Attach, v.Name)
+	if v.CHAPSecret == "" {
+		volume := recipe.Volume{Name: v.Name, Protocol: api.ProtocolNBD, Steps: v.Steps}
+		render.Recipes(p, recipe.Usual(recipe.Attach, []recipe.Volume{volume}))
+		p.Line("")
+		render.Advice(p, "", api.Step("For another kind of host, add --for KIND to", attach))
+		return
 	}
-	return recipes
+
+	if i := slices.IndexFunc(v.Steps, func(r api.AttachRecipe) bool { return r.ID == string(recipe.LinuxISCSI) }); i >= 0 {
+		save := strings.Replace(v.Steps[i].SaveSecret, "SECRET", v.CHAPSecret, 1)
+		render.Advice(p, "", api.Step("To save the secret in the file that the steps read, run on the host", save))
+	}
+
+	render.Advice(p, "", api.Step("To print the steps that attach and mount the volume on Linux, run", attach))
+	p.Line("For dm-multipath, Windows, ESXi or a VM, add --for multipath, windows, esxi, qemu or libvirt.")
 }
