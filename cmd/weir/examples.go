@@ -14,7 +14,7 @@ var examples string
 // after a failover.
 const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
   weir setup source TOKEN               # on the gateway, or each host with VMs
-  weir volume create web 20G --protect  # prints the steps for a host
+  weir volume create web 20G --protect  # says how a host attaches it
 
   weir protect vm web --standby /srv/standby
   weir machine list

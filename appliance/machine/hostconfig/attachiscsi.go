@@ -121,7 +121,7 @@ func (a *attachment) esxi(iqn string, u *url.URL) api.AttachRecipe {
 
 	const rescan = "esxcli storage core adapter rescan --adapter=ADAPTER"
 	target := " --adapter=ADAPTER --address=" + shell.Word(u.Host) + " --name=" + shell.Word(iqn)
-	r := api.AttachRecipe{ID: "esxi", On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote()}
+	r := api.AttachRecipe{ID: "esxi", On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is a name from the adapter list" + a.secretsNote()}
 	r.SaveSecret = a.saveSecret()
 	r.Lines = append(recipe.Preparation(recipe.ESXi), "esxcli iscsi adapter discovery statictarget add"+target)
 	r.Detach = []string{"# First stop the VMs on the datastore, and unmount it."}

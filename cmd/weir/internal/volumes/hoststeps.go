@@ -37,15 +37,19 @@ func (f *stepsFlags) flags(c *cobra.Command) {
 	p.BoolVar(&f.replace, "replace", false, "after a failover or a cutover: first remove the attachment to the old gateway")
 	p.BoolVar(&f.detach, "detach", false, "print the steps that detach the volumes")
 	p.String("group", "", "print the steps for all volumes of this `GROUP`")
+
+	kinds := cobra.FixedCompletions(kindNames(recipe.Kinds), cobra.ShellCompDirectiveNoFileComp)
+	_ = c.RegisterFlagCompletionFunc("for", kinds) // fails only for an unknown flag
 }
 
-func kindList(kinds []recipe.Kind) string {
-	names := make([]string, len(kinds))
-	for i, kind := range kinds {
-		names[i] = string(kind)
+func kindNames(kinds []recipe.Kind) (names []string) {
+	for _, kind := range kinds {
+		names = append(names, string(kind))
 	}
-	return strings.Join(names, ", ")
+	return names
 }
+
+func kindList(kinds []recipe.Kind) string { return strings.Join(kindNames(kinds), ", ") }
 
 func (f *stepsFlags) check(c *cobra.Command, args []string) error {
 	hasGroup := c.Flags().Changed("group")
@@ -279,7 +283,7 @@ func (f *stepsFlags) choose(volumes []recipe.Volume) ([]recipe.Recipe, error) {
 			return recipe.Usual(f.task(), []recipe.Volume{v}), nil
 		}
 		if !slices.Contains(kinds, kind) {
-			err := fmt.Errorf("%w: volume %s has no steps for %s, because of its access rules or the gateway's protocols",
+			err := fmt.Errorf("%w: the access rules of volume %s or the gateway's protocols exclude %s",
 				api.ErrConflict, v.Name, kind)
 			return nil, api.Advise(err, "give --for one of %s", kindList(kinds))
 		}
