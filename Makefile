@@ -71,7 +71,7 @@ release-check: release ## also check the package with lintian
 	tests/install.sh appliance/package/packages.txt
 	lintian --fail-on error build/release/*.deb
 
-demo: build ## replicate a volume to a standby disk, and compare them byte by byte
+demo: build ## replicate a volume, restore an earlier second, and cut over
 	bin/weir demo
 
 packages: ## install the Debian packages that the tests need

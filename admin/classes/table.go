@@ -96,13 +96,24 @@ const barCells = 10
 // Print writes the table and its result as text. On a terminal, the bars have the colours of the
 // classes, unless NO_COLOR is set.
 func (t Table) Print(out io.Writer) error {
-	f, isFile := out.(*os.File)
-	colored := isFile && isatty.IsTerminal(f.Fd()) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-	_, err := io.WriteString(out, t.text(colored))
+	_, err := io.WriteString(out, t.text(showsColors(out)))
 	return err
 }
 
-func (t Table) text(colored bool) string {
+// PrintRows writes the table as Print does, but without its result.
+func (t Table) PrintRows(out io.Writer) error {
+	_, err := io.WriteString(out, t.rows(showsColors(out)))
+	return err
+}
+
+func showsColors(out io.Writer) bool {
+	f, isFile := out.(*os.File)
+	return isFile && isatty.IsTerminal(f.Fd()) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+}
+
+func (t Table) text(colored bool) string { return t.rows(colored) + "\n" + t.Result() + "\n" }
+
+func (t Table) rows(colored bool) string {
 	const line = "%-17s %8s %8s %6s  %s  %s\n"
 	var b strings.Builder
 	fmt.Fprintf(&b, line, "CLASS", "CHANGED", "SENT", "SAVED", "SHARE SENT", "SENT AS")
@@ -116,7 +127,7 @@ func (t Table) text(colored bool) string {
 		fmt.Fprintf(&b, line, r.Name, humanize.IBytes(r.Changed), humanize.IBytes(r.Sent), r.Saved(), bar, r.SentAs)
 	}
 
-	return b.String() + "\n" + t.Result() + "\n"
+	return b.String()
 }
 
 // bar stands for the changed bytes. Its solid part was sent.

@@ -11,8 +11,8 @@ func TestDemo(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	out := run(t, ctx, weirBinary, "demo")
 	for _, part := range []string{
-		"MiB/s through NBD", "through iSCSI", "lag now", "Large changes", "Metadata", "written by the host", "on the wire",
-		"page http://", "the disk equals the volume, byte by byte", "assembled from the journal", "the file is back",
+		"1. Replicate", "MiB/s through NBD", "through iSCSI", "Large changes", "Metadata", "\ntotal ", "http://",
+		"2. Go back", "has the file again", "3. Move", "released disk", "Passed: Weir replicated, went back and moved",
 	} {
 		if !strings.Contains(out, part) {
 			t.Errorf("the demo's report does not mention %q:\n%s", part, out)

@@ -14,27 +14,59 @@ import (
 
 const readBytes = 256 << 10 // size of one iSCSI read
 
-// check reads the volume through iSCSI and the standby disk from its file, and compares both with
-// the written data. It then runs the system's own hash comparison of gateway and provider.
-func (d *demo) check(ctx context.Context) error {
+// checkReplica compares the volume and the standby disk with the written data, and prints the
+// speeds of the first part. It also runs the system's own hash comparison of gateway and provider.
+func (d *demo) checkReplica(ctx context.Context) error {
 	d.say("")
-	if err := d.nbd.Close(); err != nil { // a volume has one writer at a time
-		return err
+	if image := d.report.Steps[0]; image.WriteSeconds > 0 {
+		d.fact("first write", "%.0f MiB/s through NBD", float64(image.HostBytes)/(1<<20)/image.WriteSeconds)
 	}
+	if d.report.UpdatesPerSecond > 0 {
+		d.fact("small updates", "%.0f writes/s, with a flush after each %d", d.report.UpdatesPerSecond, updateWrites)
+	}
+	d.fact("standby disk's lag", "at most %.2f s after each step", d.report.CatchUpSeconds)
 
 	began := time.Now()
-	s, err := initiator.Dial(ctx, d.system.Addresses().ISCSI, iscsi.IQN(volume), initiator.Options{})
+	if err := d.compareVolume(ctx); err != nil {
+		return err
+	}
+	d.report.ReadMiBPerSecond = float64(len(d.truth)) / (1 << 20) / time.Since(began).Seconds()
+	d.fact("volume", "equals what was written (%s read through iSCSI)", size(uint64(len(d.truth))))
+
+	if err := d.compareDisk(); err != nil {
+		return err
+	}
+	d.fact("standby disk", "equals what was written, byte by byte")
+
+	verified, err := d.system.API().Worker.Verify(ctx, volume, ignoreProgress)
+	if err != nil {
+		return fmt.Errorf("verify: %w", err)
+	}
+	if !verified.Equal {
+		return fmt.Errorf("%w: the verification returned %+v", api.ErrDiffers, verified)
+	}
+
+	d.fact("gateway and provider", "have the same state hash")
+	d.report.Equal = true
+	return nil
+}
+
+func ignoreProgress(api.Progress) {}
+
+// compareVolume reads the volume through iSCSI, and compares it with the written data.
+func (d *demo) compareVolume(ctx context.Context) error {
+	session, err := initiator.Dial(ctx, d.system.Addresses().ISCSI, iscsi.IQN(volume), initiator.Options{})
 	if err != nil {
 		return fmt.Errorf("iSCSI: %w", err)
 	}
 
-	err = d.compare("volume, read through iSCSI", s.ReadAt)
-	_ = s.Logout() // the session is over either way
-	if err != nil {
-		return err
-	}
+	err = d.compare("volume, read through iSCSI", session.ReadAt)
+	_ = session.Logout() // the session is over either way
+	return err
+}
 
-	d.report.ReadMiBPerSecond = float64(len(d.truth)) / (1 << 20) / time.Since(began).Seconds()
+// compareDisk reads the standby disk from its file, and compares it with the written data.
+func (d *demo) compareDisk() error {
 	f, err := os.Open(d.disk)
 	if err != nil {
 		return err
@@ -49,25 +81,10 @@ func (d *demo) check(ctx context.Context) error {
 		return fmt.Errorf("%w: the disk has %d bytes, the volume %d", api.ErrDiffers, info.Size(), len(d.truth))
 	}
 
-	err = d.compare("disk, read from its file", func(p []byte, off int64) error {
+	return d.compare("disk, read from its file", func(p []byte, off int64) error {
 		_, err := f.ReadAt(p, off)
 		return err
 	})
-	if err != nil {
-		return err
-	}
-
-	v, err := d.system.API().Worker.Verify(ctx, volume, func(api.Progress) {})
-	if err != nil {
-		return fmt.Errorf("verify: %w", err)
-	}
-	if !v.Equal {
-		return fmt.Errorf("%w: the verification returned %+v", api.ErrDiffers, v)
-	}
-
-	d.say("%-28s equal: state hash %s", "gateway and provider", v.Volumes[0].Gateway)
-	d.report.Equal = true
-	return nil
 }
 
 // compare reads everything through read and compares it with what was written.
@@ -89,6 +106,5 @@ func (d *demo) compare(what string, read func(p []byte, off int64) error) error 
 		}
 	}
 
-	d.say("%-28s equal: %d bytes compared", what, len(d.truth))
 	return nil
 }

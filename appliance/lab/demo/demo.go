@@ -23,8 +23,10 @@ import (
 //go:embed fixture.trace
 var fixture []byte
 
-// volume is the name of the demonstration's volume.
-const volume = "demo"
+const (
+	volume  = "demo" // the name of the demonstration's volume
+	dataDir = "data" // the daemon's data directory, inside the directory of the run
+)
 
 // Options configure the demonstration. The zero value is valid, and skips the rounds of small
 // updates.
@@ -44,6 +46,7 @@ type demo struct {
 	nbd    *client.Client
 	truth  []byte // expected content of the volume
 	disk   string
+	began  time.Time
 	report Report
 
 	committed uint64 // end of the newest point
@@ -57,65 +60,108 @@ func Run(ctx context.Context, opt Options) (Report, error) {
 		opt.Out = io.Discard
 	}
 
-	d := &demo{opt: opt}
-	dir := opt.Folder
-	if dir == "" {
-		var err error
-		if dir, err = os.MkdirTemp("", "weir-demo-"); err != nil {
-			return d.report, err
-		}
+	dir, err := directory(opt.Folder)
+	if err != nil {
+		return Report{}, err
+	}
+	if opt.Folder == "" {
 		defer os.RemoveAll(dir)
 	}
 
-	err := d.run(ctx, dir)
+	d := &demo{opt: opt}
+	err = d.run(ctx, dir)
 	return d.report, err
 }
 
+// directory returns the directory for the files of a run. The volume of an earlier run is read-only
+// after its cutover, so a later run gets a new directory inside the kept one.
+func directory(kept string) (string, error) {
+	if kept == "" {
+		return os.MkdirTemp("", "weir-demo-")
+	}
+	if _, err := os.Stat(filepath.Join(kept, dataDir)); err == nil {
+		return os.MkdirTemp(kept, "weir-demo-")
+	}
+	return kept, nil
+}
+
 func (d *demo) run(ctx context.Context, dir string) (err error) {
-	r, err := trace.NewReader(bytes.NewReader(fixture))
+	workload, err := trace.NewReader(bytes.NewReader(fixture))
 	if err != nil {
 		return fmt.Errorf("recorded work: %w", err)
 	}
-	defer r.Close()
+	defer workload.Close()
 
-	began := time.Now()
-	if err := d.start(ctx, dir, r.Size()); err != nil {
+	d.say("This demo replicates a volume to a standby disk, takes it back to the second")
+	d.say("before a mistake, and moves it to that disk. Both sites run on this computer.\n")
+
+	d.began = time.Now()
+	if err := d.start(ctx, dir, workload.Size()); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.system.Close()) }()
 
-	if d.nbd, err = client.Dial(d.system.Addresses().NBD, volume); err != nil {
+	if err := d.replicate(ctx, workload); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, d.nbd.Close()) }()
-
-	if err := d.replay(ctx, r); err != nil {
+	if err := d.goBack(ctx); err != nil {
 		return err
 	}
-	if err := d.editText(ctx); err != nil {
+	if err := d.move(ctx); err != nil {
 		return err
 	}
-	if err := d.update(ctx); err != nil {
-		return err
-	}
-	if err := d.check(ctx); err != nil {
-		return err
-	}
-
-	d.report.finish(d.system.API().Overview.Status(), time.Since(began))
-	if err := d.report.Print(d.opt.Out); err != nil {
-		return err
-	}
-	if err := d.undoDeletion(ctx); err != nil {
-		return err
-	}
+	d.say("\n%s", verdict(d.report.Undone, time.Since(d.began)))
 
 	if d.opt.Hold {
-		d.say("\nthe page is at %s until you press Ctrl-C", cmp.Or(d.system.Ready().Setup, d.system.Addresses().Page))
+		page := cmp.Or(d.system.Ready().Setup, d.system.Addresses().Page)
+		d.say("\nThe web interface is at %s until you press Ctrl-C.", page)
 		<-ctx.Done()
 	}
 
 	return nil
+}
+
+// replicate is the first part. The figures of the report describe only this part.
+func (d *demo) replicate(ctx context.Context, workload *trace.Reader) error {
+	d.say("\n1. Replicate\n")
+	d.say("A host works on an ext4 file system. Weir keeps the standby disk up to date.\n")
+	d.say(stepLine, "STEP", "WRITTEN", "SENT", "RATIO")
+
+	err := d.attached(func() error {
+		if err := d.replay(ctx, workload); err != nil {
+			return err
+		}
+		if err := d.editText(ctx); err != nil {
+			return err
+		}
+		return d.update(ctx)
+	})
+	if err != nil {
+		return err
+	}
+
+	d.report.addTotals(d.system.API().Overview.Status())
+	if err := d.report.printTotals(d.opt.Out); err != nil {
+		return err
+	}
+
+	if err := d.checkReplica(ctx); err != nil {
+		return err
+	}
+	d.report.Seconds = time.Since(d.began).Seconds()
+	return nil
+}
+
+// attached runs work while the volume is attached through NBD. It detaches afterwards, because a
+// volume has one writer at a time, and a revert is refused while a host is attached.
+func (d *demo) attached(work func() error) (err error) {
+	d.nbd, err = client.Dial(d.system.Addresses().NBD, volume)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, d.nbd.Close()) }()
+
+	return work()
 }
 
 // start starts a gateway and a provider with one volume and one standby disk.
@@ -123,7 +169,7 @@ func (d *demo) start(ctx context.Context, dir string, size int64) error {
 	d.truth = make([]byte, size)
 	d.disk = filepath.Join(dir, "disk.img")
 	cfg := config.Default()
-	cfg.Data = filepath.Join(dir, "data")
+	cfg.Data = filepath.Join(dir, dataDir)
 	cfg.NBD, cfg.ISCSI, cfg.Admin = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.LogBudget = 1 << 30
 	cfg.Volumes = []config.Volume{{Name: volume, Size: config.Size(size)}}
@@ -134,7 +180,7 @@ func (d *demo) start(ctx context.Context, dir string, size int64) error {
 		log = slog.New(slog.NewTextHandler(d.opt.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 
-	d.say("starting a gateway and a provider on loopback, data in %s", dir)
+	d.fact("files", "%s", dir)
 	var err error
 	if d.system, err = appliance.Start(ctx, api.RoleAll, cfg, log); err != nil {
 		return err
@@ -142,8 +188,14 @@ func (d *demo) start(ctx context.Context, dir string, size int64) error {
 
 	a := d.system.Addresses()
 	d.report.Addresses = a
-	d.say("  NBD nbd://%s/%s   iSCSI %s   page %s", a.NBD, volume, a.ISCSI, a.Page)
+	d.fact("volume", "nbd://%s/%s, iSCSI %s", a.NBD, volume, a.ISCSI)
+	d.fact("web interface", "%s", a.Page)
 	return nil
 }
 
 func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.opt.Out, format+"\n", args...) }
+
+// fact prints a labelled line. The values of all such lines start in the same column.
+func (d *demo) fact(label, format string, args ...any) {
+	d.say("%-22s %s", label, fmt.Sprintf(format, args...))
+}

@@ -4,12 +4,18 @@ package demo
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/classes"
 )
 
@@ -35,9 +41,56 @@ func TestDemo(t *testing.T) {
 		}
 	}
 
-	for _, want := range []string{"equal: state hash", "small updates", "page http://", "byte by byte", "assembled from the journal", "the file is back"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("nothing is said of %q:\n%s", want, &out)
+	story := regexp.MustCompile(`(?s)^This demo .*` +
+		`\n1\. Replicate\n.*\ntotal .*same state hash\n` +
+		`\n2\. Go back\n.*has the file again.*equals that second, byte by byte\n` +
+		`\n3\. Move\n.*\nreleased disk +equals what was written, byte by byte\n` +
+		`\nPassed: Weir replicated, went back and moved [^\n]*\n$`)
+	if !story.Match(out.Bytes()) {
+		t.Errorf("the output lacks a part, or does not end with the verdict:\n%s", &out)
+	}
+
+	// The revert and the last writes must not count in the figures.
+	total := stepRow("total", r.HostBytes, r.WireBytes)
+	if !strings.Contains(out.String(), total) || strings.Contains(out.String(), "Hosts changed") {
+		t.Errorf("%q is not the only total:\n%s", total, &out)
+	}
+}
+
+func TestStepRowsAreAligned(t *testing.T) {
+	want := len(fmt.Sprintf(stepLine, "STEP", "WRITTEN", "SENT", "RATIO"))
+	for _, title := range stepTitles {
+		if row := stepRow(title, 1023<<10, 100); len(row) != want {
+			t.Errorf("%q has %d columns, want %d", row, len(row), want)
 		}
+	}
+}
+
+func TestWrongByteOnTheDiskIsFound(t *testing.T) {
+	d := &demo{truth: make([]byte, readBytes+block), disk: filepath.Join(t.TempDir(), "disk.img")}
+	if err := os.WriteFile(d.disk, d.truth, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.compareDisk(); err != nil {
+		t.Fatal(err)
+	}
+
+	d.truth[len(d.truth)-1] = 1
+	if err := d.compareDisk(); !errors.Is(err, api.ErrDiffers) {
+		t.Errorf("got %v, want %v", err, api.ErrDiffers)
+	}
+}
+
+func TestLaterRunGetsItsOwnDirectory(t *testing.T) {
+	kept := t.TempDir()
+	if dir, err := directory(kept); err != nil || dir != kept {
+		t.Fatalf("the first run uses %q, %v; want %q", dir, err, kept)
+	}
+
+	if err := os.Mkdir(filepath.Join(kept, dataDir), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if dir, err := directory(kept); err != nil || filepath.Dir(dir) != kept {
+		t.Errorf("the second run uses %q, %v; want a directory inside %q", dir, err, kept)
 	}
 }

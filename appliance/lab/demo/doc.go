@@ -1,8 +1,10 @@
-// Package demo demonstrates and verifies replication for a new user. Everything runs in one process
-// on loopback. The demo replays a recorded workload on a real file system (see package trace)
-// through NBD. It then reads the volume through iSCSI, and compares both the volume and the standby
-// disk with the written data, byte by byte.
+// Package demo demonstrates and verifies Weir for a new user. Everything runs in one process on
+// loopback, in three parts:
 //
-// The reference copy of the written data is kept in memory, so the check trusts neither the gateway
-// nor the provider.
+//  1. Replicate: replay a recorded workload on a real file system (see package trace) through NBD.
+//  2. Go back: revert the volume to the second before a deletion, which only the journal has.
+//  3. Move: write again, and cut over to the standby disk.
+//
+// Each part ends by comparing the result with the written data, byte by byte. The reference copy of
+// that data is kept in memory, so the check trusts neither the gateway nor the provider.
 package demo

@@ -1,9 +1,9 @@
 package demo
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/classes"
 )
 
-// Report holds the results of the demonstration.
+// Report holds the results of the demonstration. All fields except Undone describe the first part,
+// which replicates the workload.
 type Report struct {
 	Equal            bool             `json:"equal"`
 	Undone           bool             `json:"deletion_undone"`
@@ -40,6 +41,22 @@ type Step struct {
 	CatchUpSeconds float64 `json:"catch_up_seconds"`
 }
 
+// stepTitles describe the steps by their names. fixture.sh has the commands of the recorded ones.
+var stepTitles = map[string]string{
+	"image":          "create the files",
+	"touch":          "change file times",
+	"chmod":          "change permissions",
+	"edit":           "edit settings",
+	"update":         "update a database",
+	"log":            "append to a log",
+	"copy":           "copy a directory",
+	deleteStep:       "delete a directory",
+	"new paragraphs": "rewrite paragraphs",
+	"small updates":  "make small updates",
+}
+
+func (s Step) title() string { return cmp.Or(stepTitles[s.Name], s.Name) }
+
 // newWire returns the bytes sent since the last call.
 func (r *Report) newWire(s api.Status) uint64 {
 	var sent uint64
@@ -51,8 +68,8 @@ func (r *Report) newWire(s api.Status) uint64 {
 	return n
 }
 
-// finish computes the totals.
-func (r *Report) finish(s api.Status, took time.Duration) {
+// addTotals sums the steps, and takes the chunks and the lag from the status.
+func (r *Report) addTotals(s api.Status) {
 	for _, st := range r.Steps {
 		r.HostBytes += st.HostBytes
 		r.WireBytes += st.WireBytes
@@ -66,38 +83,29 @@ func (r *Report) finish(s api.Status, took time.Duration) {
 	for _, g := range s.Groups {
 		r.LagSeconds = max(r.LagSeconds, g.LagSeconds)
 	}
-
-	r.Seconds = took.Seconds()
 }
 
-// Print writes a human-readable summary.
-func (r Report) Print(out io.Writer) error {
-	fmt.Fprintln(out)
-	if err := classes.OfChunks(r.Chunks).Print(out); err != nil {
-		return err
-	}
+// printTotals ends the table of the steps with the total, and shows the same traffic by class.
+func (r *Report) printTotals(out io.Writer) error {
+	fmt.Fprintln(out, stepRow("total", r.HostBytes, r.WireBytes))
+	fmt.Fprint(out, "\nWeir finds the changed parts of those writes, and sends each class differently.\n\n")
+	return classes.OfChunks(r.Chunks).PrintRows(out)
+}
 
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w)
-	if len(r.Steps) > 0 && r.Steps[0].WriteSeconds > 0 {
-		fmt.Fprintf(w, "image written at\t%.0f MiB/s through NBD\n", float64(r.Steps[0].HostBytes)/(1<<20)/r.Steps[0].WriteSeconds)
-	}
-	if r.UpdatesPerSecond > 0 {
-		fmt.Fprintf(w, "small updates\t%.0f writes/s, a flush after each %d\n", r.UpdatesPerSecond, updateWrites)
-	}
+// stepLine is the format of a line in the table of the steps.
+const stepLine = "%-22s %8s %9s %11s"
 
-	fmt.Fprintf(w, "volume read at\t%.0f MiB/s through iSCSI\n", r.ReadMiBPerSecond)
-	fmt.Fprintf(w, "standby disk updated within\t%.2f s of each step; lag now %.1f s\n", r.CatchUpSeconds, r.LagSeconds)
-	fmt.Fprintf(w, "written by the host\t%s\n", size(r.HostBytes))
-	fmt.Fprintf(w, "on the wire\t%s (%s)\n", size(r.WireBytes), ratio(r.HostBytes, r.WireBytes))
+func stepRow(title string, host, wire uint64) string {
+	return fmt.Sprintf(stepLine, title, size(host), size(wire), ratio(host, wire))
+}
 
-	verdict := "the disk equals the volume, byte by byte"
-	if !r.Equal {
-		verdict = "NOT EQUAL"
+// verdict returns the last line of a run in which no comparison has failed.
+func verdict(wentBack bool, took time.Duration) string {
+	parts := "replicated, went back and moved"
+	if !wentBack {
+		parts = "replicated and moved"
 	}
-
-	fmt.Fprintf(w, "result\t%s; %.1f s in all\n", verdict, r.Seconds)
-	return w.Flush()
+	return fmt.Sprintf("Passed: Weir %s in %.1f s, and every byte matched.", parts, took.Seconds())
 }
 
 func size(n uint64) string { return humanize.IBytes(n) }

@@ -1,11 +1,10 @@
 package demo
 
 import (
+	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"path"
 	"slices"
 	"time"
@@ -28,9 +27,9 @@ var demoRule = api.Retention{Last: 2, JournalSeconds: 3600}
 
 // beforeDeletion is the volume in the second before deleteStep.
 type beforeDeletion struct {
-	time time.Time // the end of that second
-	end  uint64    // of the newest point
-	hash [sha256.Size]byte
+	time    time.Time // the end of that second
+	end     uint64    // of the newest point
+	content []byte
 }
 
 // awaitNextSecond records the committed state of the volume, and returns when the present second is
@@ -40,51 +39,80 @@ func (d *demo) awaitNextSecond(ctx context.Context) error {
 	if _, err := backend.Retention.SetRetention(ctx, api.DefaultGroup, api.RetentionSet{Retention: demoRule}); err != nil {
 		return fmt.Errorf("setting the retention rule: %w", err)
 	}
+
 	next := time.Now().Truncate(time.Second).Add(time.Second)
-	d.before = beforeDeletion{time: next.Add(-1), end: d.committed, hash: sha256.Sum256(d.truth)}
+	d.before = beforeDeletion{time: next.Add(-1), end: d.committed, content: bytes.Clone(d.truth)}
 	return backoff.Sleep(ctx, time.Until(next))
 }
 
-// undoDeletion reverts the volume to the second before deleteStep, and checks the standby disk and
-// the deleted file.
-func (d *demo) undoDeletion(ctx context.Context) error {
-	d.say("\nthe step %q removed %s; going back to %s, the second before", deleteStep, deletedFile, api.TimeText(d.before.time))
+// goBack is the second part. It reverts the volume to the second before deleteStep, and checks the
+// deleted file, the volume and the standby disk.
+func (d *demo) goBack(ctx context.Context) error {
+	d.say("\n2. Go back\n")
+	d.say("Deleting the directory was a mistake, and nobody had taken a snapshot.")
+	d.say("Weir assembles the second before the deletion from its journal.\n")
+
 	journal, err := d.awaitJournalPoint(ctx)
 	if err != nil {
 		return err
 	}
-
 	if journal == nil {
-		d.say("  the deletion was not undone: the node keeps no journal while its disk is nearly full")
+		d.say("This part is skipped: the node keeps no journal while its disk is nearly full.")
 		return nil
 	}
 
-	d.say("  %s", journal.Text(time.Local))
-	backend := d.system.API()
-	out, err := backend.Reverter.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: volume, Time: d.before.time}, func(api.Progress) {})
-	if err != nil {
-		return fmt.Errorf("undoing the deletion: %w", err)
-	}
-
-	disk, err := os.ReadFile(d.disk)
+	// The file must be missing now, or its return would prove nothing.
+	found, err := d.hasDeletedFile(ctx, fmt.Sprint(d.committed))
 	if err != nil {
 		return err
 	}
-	if sha256.Sum256(disk) != d.before.hash {
-		return fmt.Errorf("%w: after the revert to point %d, the disk differs from the volume before the deletion", api.ErrDiffers, out.To.Point.End)
+	if found {
+		return fmt.Errorf("%w: point %d still has %s", api.ErrDiffers, d.committed, deletedFile)
 	}
+	d.fact("lost file", "%s", deletedFile)
 
-	files, err := backend.PointFiles.PointFiles(ctx, api.DefaultGroup, out.To.Point.ExactLabel(), volume, path.Dir(deletedFile), filesMax)
+	request := api.RevertRequest{Volume: volume, Time: d.before.time}
+	revert, err := d.system.API().Reverter.Revert(ctx, api.DefaultGroup, request, ignoreProgress)
 	if err != nil {
-		return fmt.Errorf("looking for %s: %w", deletedFile, err)
+		return fmt.Errorf("undoing the deletion: %w", err)
 	}
-	if !slices.ContainsFunc(files.Items, func(f api.PointFile) bool { return f.Name == path.Base(deletedFile) }) {
-		return fmt.Errorf("%w: point %d lacks %s", api.ErrDiffers, out.To.Point.End, deletedFile)
+	d.truth = d.before.content
+	d.fact("restored second", "%s", api.TimeText(d.before.time))
+
+	found, err = d.hasDeletedFile(ctx, revert.To.Point.ExactLabel())
+	if err != nil {
+		return err
+	}
+	if !found {
+		return fmt.Errorf("%w: point %d lacks %s", api.ErrDiffers, revert.To.Point.End, deletedFile)
 	}
 
-	d.say("  the file is back: the volume and its standby disk are as they were in that second, byte by byte")
+	if err := d.compareVolume(ctx); err != nil {
+		return fmt.Errorf("after the revert: %w", err)
+	}
+	d.fact("volume", "has the file again, and equals that second")
+
+	if err := d.compareDisk(); err != nil {
+		return fmt.Errorf("after the revert: %w", err)
+	}
+	d.fact("standby disk", "equals that second, byte by byte")
+
 	d.report.Undone = true
 	return nil
+}
+
+// hasDeletedFile reports whether a recovery point contains deletedFile.
+func (d *demo) hasDeletedFile(ctx context.Context, point string) (bool, error) {
+	dir, name := path.Dir(deletedFile), path.Base(deletedFile)
+	files, err := d.system.API().PointFiles.PointFiles(ctx, api.DefaultGroup, point, volume, dir, filesMax)
+	if errors.Is(err, api.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("looking for %s: %w", deletedFile, err)
+	}
+
+	return slices.ContainsFunc(files.Items, func(f api.PointFile) bool { return f.Name == name }), nil
 }
 
 // awaitJournalPoint waits until retention has deleted the point before the deletion. It returns nil

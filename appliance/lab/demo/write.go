@@ -34,8 +34,6 @@ type write struct {
 // replay writes the recorded steps. After each, it waits for the standby disk to catch up and
 // records the cost.
 func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
-	d.say("\n%-22s %12s %12s %8s", "step", "host wrote", "on the wire", "ratio")
-
 	name := ""
 	var batch []write
 	for {
@@ -97,13 +95,7 @@ func (d *demo) update(ctx context.Context) error {
 		return nil
 	}
 
-	var used []int64
-	for off := int64(0); off < int64(len(d.truth)); off += block {
-		if d.truth[off+block/2] != 0 {
-			used = append(used, off)
-		}
-	}
-
+	used := d.usedBlocks()
 	rng := rand.New(rand.NewPCG(1, 1))
 	s := Step{Name: "small updates"}
 	began := time.Now()
@@ -119,6 +111,17 @@ func (d *demo) update(ctx context.Context) error {
 	s.WriteSeconds = time.Since(began).Seconds()
 	d.report.UpdatesPerSecond = float64(s.Writes) / s.WriteSeconds
 	return d.follow(ctx, s)
+}
+
+// usedBlocks returns the offsets of blocks that hold data.
+func (d *demo) usedBlocks() []int64 {
+	var used []int64
+	for off := int64(0); off < int64(len(d.truth)); off += block {
+		if d.truth[off+block/2] != 0 {
+			used = append(used, off)
+		}
+	}
+	return used
 }
 
 // round changes a few bytes in some of the used blocks and returns the writes of whole blocks that
@@ -161,7 +164,7 @@ func (d *demo) follow(ctx context.Context, s Step) error {
 	s.CatchUpSeconds = w.Seconds
 	s.WireBytes = d.report.newWire(d.system.API().Overview.Status())
 	d.report.Steps = append(d.report.Steps, s)
-	d.say("%-22s %12s %12s %8s", s.Name, size(s.HostBytes), size(s.WireBytes), ratio(s.HostBytes, s.WireBytes))
+	d.say("%s", stepRow(s.title(), s.HostBytes, s.WireBytes))
 	return nil
 }
 

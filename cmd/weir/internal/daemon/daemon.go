@@ -282,10 +282,11 @@ func DemoCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Demonstrate replication from a volume to a standby disk, on this computer",
-		Long: "Starts a gateway and a provider node on loopback, in a temporary directory. The demo writes a file system and typical\n" +
-			"changes through NBD, reads them through iSCSI, waits for the standby disk, and compares it with the volume byte by byte.\n" +
-			"The exit code is 6 if anything differs.",
+		Short: "Replicate a volume, restore an earlier second and cut over, on this computer",
+		Long: "Starts a gateway and a provider node on loopback, in a temporary directory. The demo has three parts:\n" +
+			"it replicates typical changes of a file system to a standby disk, goes back to the second before a\n" +
+			"deletion, and cuts over to the standby disk. After each part, it compares the result with the written\n" +
+			"data, byte by byte. The exit code is 6 if anything differs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {
