@@ -5,25 +5,36 @@
 //
 // # Parts
 //
-// This package only composes a Node from the following parts, in node.go and server.go. No part
-// knows the Node.
+// This package only composes a Node from the following parts and the packages below internal, in
+// node.go and server.go. No part knows the Node.
 //
-//	port                  the TCP port, the identity of callers, and connections to other nodes
-//	consensus             Raft and the replicated State
-//	members               membership, the health of nodes, and accepted certificates
-//	internal/store        the content of the data directory: keys, wire packs and the local copies of groups
-//	internal/cloud        the cluster's bucket and its garbage collection
-//	internal/interceptor  authorization, audit log, deadline and error translation for every call
-//	internal/commit       sessions, the replication of wire packs, and commits
-//	internal/dedup        references to content that the cluster already has
-//	internal/points       lists, names, pins, retention rules, locks, quotas and reads of points
-//	internal/assembly     finds points in the journals, and makes them ordinary points
-//	internal/standby      standby disks
-//	internal/clones       the routing of calls about clones
-//	internal/scrub        scrubs and repairs
-//	internal/status       node reports and the cluster's status
-//	internal/leader       the leader's housekeeping
-//	internal/recovery     the offline rebuild of the index and the State
+//	port       the TCP port, the identity of callers, and connections to other nodes
+//	consensus  Raft and the replicated State
+//	members    membership, the health of nodes, and accepted certificates
+//
+// # Layers
+//
+// Each package below internal may import only packages of a lower layer. A lint reads this list.
+//
+//	1  convert      converts RPC messages and errors
+//	1  fault        names the steps at which tests make a node fail
+//	1  inventory    the rules by which the record of a machine changes
+//	1  watch        reduces polled lists to the items that changed
+//	2  interceptor  authorization, audit log and deadline for every call
+//	2  cloud        the cluster's S3 bucket, and the garbage collection of its objects
+//	3  store        the node's keys, wire packs, local copies and quotas
+//	4  commit       sessions, replication of packs to a quorum, and commits
+//	4  points       lists, names, pins, locks and reads of recovery points
+//	4  assembly     finds a point in the journals of a group's nodes, and makes it an ordinary point
+//	4  standby      calls about standby disks
+//	4  clones       routes calls about clones to their node
+//	4  plans        stores the documents of recovery plans, and routes the cutover of a plan to its
+//	                node
+//	4  dedup        lets a gateway reference content that the cluster already has
+//	4  scrub        scheduled and requested scrubs
+//	4  leader       the leader's periodic work: retention, lock clocks, replica moves
+//	4  status       node reports and the cluster's status
+//	4  recovery     offline rebuild of the index and of Raft's state
 //
 // # The data directory
 //

@@ -3,22 +3,23 @@
 // point becomes visible only after the state hashes of the stored content have matched its commit.
 //
 // Set is the entry point. It creates the parts, owns their goroutines and forwards calls to them.
-// The parts are in the following packages below internal, each of which imports only packages above
-// it:
+// Options.MemoryBytes determines how much of their work runs at the same time.
 //
-//	store        holds the snapshot index and the store packs, reads volumes, and rebuilds a lost index
-//	compression  chooses the compression for points that must be stored fast
-//	group        tracks each group's queue, newest point, retention and pins, and schedules its work
-//	point        reads recovery points
-//	dedup        finds stored blocks that a gateway need not send
-//	gc           forgets expired points, and compacts, deduplicates and deletes store packs
-//	cloud        uploads blocks and manifests to the bucket
-//	journal      keeps the commits and wire packs of the last day
-//	ingest       stores new points, and assembles earlier ones, from their wire packs or from another replica
-//	standby      updates the standby disks
-//	scrub        finds and repairs damage
+// # Layers
 //
-// Options.MemoryBytes determines how much of this work runs at the same time.
+// Each package below internal may import only packages of a lower layer. A lint reads this list.
+//
+//	1  store    the snapshot index and the store packs
+//	2  group    each group's queue, newest point, pins and locks
+//	3  point    reads recovery points
+//	3  dedup    finds stored blocks that a gateway need not send
+//	3  gc       deletes expired points, and compacts and deduplicates store packs
+//	3  cloud    uploads blocks and manifests to the bucket
+//	3  standby  keeps the standby disks at the newest point
+//	3  journal  keeps each group's commits and wire packs, for points that retention has deleted
+//	4  ingest   stores new points from wire packs or from another replica, assembles earlier ones
+//	            from the journal, and fills gaps
+//	4  scrub    finds and repairs damage
 //
 // # Damage
 //

@@ -9,32 +9,30 @@ import (
 	"testing"
 )
 
-var (
-	layerHeading = regexp.MustCompile(`^### (\S+/internal)\n`)
-	layerRow     = regexp.MustCompile("^\\| (\\d+) \\| `([a-z/]+)` \\|")
-)
+// layeredPackages are the packages whose doc.go lists the layers of the packages below internal.
+var layeredPackages = []string{"appliance", "raftstore", "raftstore/replica", "cmd/weir"}
 
-// layers returns the layer of each internal package that docs/architecture.md lists.
+var layerRow = regexp.MustCompile(`(?m)^//\t(\d+) +([a-z/]+)  `)
+
+// layers returns the layer of each internal package that its parent's doc.go lists.
 func layers(t *testing.T) map[string]int {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "architecture.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	layerOf := map[string]int{}
+	for _, parent := range layeredPackages {
+		doc, err := os.ReadFile(filepath.Join(root, parent, "doc.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
 
-	layerOf, dir := map[string]int{}, ""
-	for line := range strings.Lines(string(page)) {
-		if m := layerHeading.FindStringSubmatch(line); m != nil {
-			dir = m[1]
-		} else if m := layerRow.FindStringSubmatch(line); m != nil {
-			layerOf[dir+"/"+m[2]], _ = strconv.Atoi(m[1])
+		for _, row := range layerRow.FindAllStringSubmatch(string(doc), -1) {
+			layerOf[parent+"/internal/"+row[2]], _ = strconv.Atoi(row[1])
 		}
 	}
 
 	return layerOf
 }
 
-// TestLayers checks the internal packages against the tables in docs/architecture.md.
+// TestLayers checks the imports of internal packages against the layers in their parents' doc.go.
 func TestLayers(t *testing.T) {
 	layerOf, exists := layers(t), map[string]bool{}
 	for _, f := range tree(t) {
@@ -49,7 +47,7 @@ func TestLayers(t *testing.T) {
 			switch {
 			case !internal:
 			case layerOf[pkg] == 0:
-				t.Errorf("%s imports %s, which docs/architecture.md does not list", f.Path, pkg)
+				t.Errorf("%s imports %s, which %s/doc.go does not list", f.Path, pkg, parent)
 			case f.Dir() == parent:
 			case !under(f.Dir(), parent+"/internal"):
 				t.Errorf("%s may not import %s; only %s may", f.Path, pkg, parent)
@@ -61,7 +59,7 @@ func TestLayers(t *testing.T) {
 
 	for pkg := range layerOf {
 		if !exists[pkg] {
-			t.Errorf("docs/architecture.md lists %s, which does not exist", pkg)
+			t.Errorf("%s has a layer in its parent's doc.go, but does not exist", pkg)
 		}
 	}
 }
