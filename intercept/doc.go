@@ -58,9 +58,11 @@
 // The ledger is the exception: before each write, it has Group.listFiles collect the files of
 // bases, shadows and firstSyncs.
 //
-// Locks are taken in this order: catalog, sealer, a base's writing lock, merger or shadows, ledger,
-// the log's own locks, stacks. The groups of a gateway are independent of each other and share only
-// a Pool.
+// A goroutine that needs several locks must take them in a fixed order, or it can deadlock. It
+// first locks the catalog, then the sealer, then the mutex base.writing, and then the merger or the
+// shadows. After those, it locks the ledger, then the write log, and finally the stacks.
+//
+// The groups of a gateway are independent of each other and share only a Pool.
 //
 // # Shadows give way to hosts
 //

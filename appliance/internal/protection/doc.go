@@ -12,6 +12,11 @@
 //	record    what survives a restart; it lies in the group's directory, so it is replaced together with the volumes
 //	coverage  when each part of a volume was last compared with the machine; it is stored beside the record
 //
-// Locks are taken in this order: machine.changing, group.Set.BeginChange, machine.writing,
-// machine.storing, machine.mu.
+// A goroutine that needs several locks must take them in the following order, or it can deadlock:
+//
+//  1. machine.changing serializes the start and the end of the protection and of its rounds.
+//  2. The lock of group.Set.BeginChange serializes changes to the set of groups and volumes.
+//  3. machine.writing is read-locked while a call of a round uses a volume.
+//  4. machine.storing serializes the writes of the record.
+//  5. machine.mu guards the open round, the requests and the reports of the protector.
 package protection
