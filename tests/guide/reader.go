@@ -36,6 +36,19 @@ type Reader struct {
 // them.
 func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...string) *Reader {
 	t.Helper()
+	r := newReader(t, ctx, binary)
+	r.Open(page, sections...)
+
+	t.Cleanup(func() {
+		if len(r.left) > 0 && !t.Failed() && !t.Skipped() {
+			t.Errorf("%s:%d: not run: %s", page, r.left[0].line, r.left[0].text)
+		}
+	})
+	return r
+}
+
+func newReader(t *testing.T, ctx context.Context, binary string) *Reader {
+	t.Helper()
 	r := &Reader{
 		Dir:      t.TempDir(),
 		t:        t,
@@ -45,17 +58,18 @@ func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...
 		shells:   map[string]Shell{},
 	}
 
-	r.Open(page, sections...)
 	if err := os.Symlink(binary, filepath.Join(r.bin, "weir")); err != nil {
 		t.Fatal(err)
 	}
-
-	t.Cleanup(func() {
-		if len(r.left) > 0 && !t.Failed() && !t.Skipped() {
-			t.Errorf("%s:%d: not run: %s", page, r.left[0].line, r.left[0].text)
-		}
-	})
 	return r
+}
+
+// DaemonShell returns a shell in a new directory. It runs binary as "weir", for the daemon whose
+// data directory is data.
+func DaemonShell(t *testing.T, ctx context.Context, binary, data string) Shell {
+	t.Helper()
+	r := newReader(t, ctx, binary)
+	return func(text string) (string, int, error) { return r.bash(nil, data, text) }
 }
 
 // Open continues with another page, on the same machines and with the same replacements. The test

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -113,6 +114,7 @@ type host struct {
 	enter []string // runs a program as root of the container
 
 	serial *serialShell // replaces enter for an emulated computer
+	shell  guide.Shell  // if set, it runs all scripts
 }
 
 // startHost boots a container, and installs the package.
@@ -190,12 +192,28 @@ func (h *host) setAddress(address string) {
 }
 
 func (h *host) try(script string) (string, error) {
-	if h.serial != nil {
-		return h.serial.run(script)
+	run := h.shell
+	if run == nil {
+		run = h.execute
 	}
+	out, _, err := run(script)
+	return out, err
+}
+
+// execute is the host's guide.Shell. An emulated computer reports every failure as exit code 1.
+func (h *host) execute(script string) (string, int, error) {
+	if h.serial != nil {
+		out, err := h.serial.run(script)
+		if err != nil {
+			return out, 1, err
+		}
+		return out, 0, nil
+	}
+
 	words := slices.Concat(h.enter, []string{"bash", "-eo", "pipefail", "-c", script})
-	out, err := exec.CommandContext(h.ctx, words[0], words[1:]...).CombinedOutput()
-	return string(out), err
+	cmd := exec.CommandContext(h.ctx, words[0], words[1:]...)
+	out, err := cmd.CombinedOutput()
+	return string(out), cmd.ProcessState.ExitCode(), err
 }
 
 // run runs a script that must succeed and print all of the texts.

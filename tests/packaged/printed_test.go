@@ -8,6 +8,7 @@ import (
 // The headings of the printed steps.
 const (
 	withMultipath = "Linux with dm-multipath"
+	overISCSI     = "Linux over iSCSI"
 	overNBD       = "Linux over NBD"
 
 	toRemove  = "Remove the old attachment"

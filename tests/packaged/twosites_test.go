@@ -1,12 +1,14 @@
 package packaged
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -24,35 +26,48 @@ const (
 	hostAddress    = "10.1.0.5"
 )
 
-// twoSites is the state of TestTwoSites. The volume web is attached over iSCSI with dm-multipath,
-// and db over NBD.
+// twoSites is the state of TestTwoSites. The Linux host attaches the volume web over iSCSI with
+// dm-multipath, and db over NBD. Both are in one group. QEMU is the host of the adopted volume
+// archive, which has a group of its own.
 type twoSites struct {
 	*lab
 	page                  *guide.Reader
+	advice                *guide.Advice
 	standby, source, host *host
 	web, db               *writer
+
+	secrets map[string]string // by volume
+	archive []byte            // the content that this volume must have
 }
 
-// TestTwoSites runs the commands of two-sites.md on two fresh Debian systems without libvirt. A
-// third one, with a kernel of its own, attaches the volumes by running the printed steps, and
-// writes to them throughout. The test gives that host no setting of its own.
+// TestTwoSites runs the commands of two-sites.md on two fresh Debian systems without libvirt, and
+// then migrates a group and brings it back. It also runs every step that those commands print as
+// advice. A third system, with a kernel of its own, attaches the volumes by running the printed
+// steps, and writes to them throughout. The test gives that host no setting of its own.
 //
 //weir:extra
 //weir:no-race
 func TestTwoSites(t *testing.T) {
-	testenv.Need(t, "qemu-system-x86_64", "mke2fs", "losetup")
+	testenv.Need(t, "qemu-system-x86_64", "qemu-io", "mke2fs", "losetup")
 
-	s := &twoSites{lab: newLabOn(t, guest.PlainRoot, 40*time.Minute)}
+	s := &twoSites{lab: newLabOn(t, guest.PlainRoot, 40*time.Minute), secrets: map[string]string{}}
 	s.during("following the page", func() {
 		s.start()
+		s.setUpSites()
 		s.protectFirstVolume()
 		s.adoptDisk()
 		s.addVolumeOverNBD()
 		s.restartServices()
 		s.grow()
+
 		s.failOver()
+		s.administerAtStandby()
 		s.returnHomeGateway()
 		s.failBack()
+
+		s.migrate()
+		s.returnFromMigration()
+		s.undoCutover()
 	})
 }
 
@@ -74,19 +89,22 @@ func (s *twoSites) start() {
 	s.host.setAddress(hostAddress)
 
 	s.page = guide.Follow(s.t, s.ctx, s.binary, "two-sites.md")
-	s.page.Through("p1", s.standby.enter)
-	s.page.Through("gw1", s.source.enter)
-
-	s.page.In("host", func(text string) (string, int, error) {
-		out, err := s.host.try(text)
-		if err != nil {
-			return out, 1, err
-		}
-		return out, 0, nil
-	})
-
 	s.page.Replace("20G", "64M")
 	s.page.Replace("10G", "32M")
+
+	s.advice = guide.NewAdvice(s.t)
+	s.addComputer(s.standby)
+	s.addComputer(s.source, "each source host")
+	s.addComputer(s.host, "the host")
+	s.advice.Template("weir volume create NAME SIZE --protect")
+	s.advice.Alternative("weir group takeover", "it undoes a cutover, which undoCutover does")
+	s.advice.Alternative("weir failover gw1/", "it serves the volumes of a cutover, unless that is undone")
+}
+
+// addComputer lets the advice see everything that the page or the test runs on a computer.
+func (s *twoSites) addComputer(h *host, descriptions ...string) {
+	h.shell = s.advice.Computer(h.name, h.execute, descriptions...)
+	s.page.In(h.name, h.shell)
 }
 
 func (s *twoSites) onBridge(script string) {
@@ -101,11 +119,43 @@ func (s *twoSites) next(words string) printed {
 	return printedBy(s.page.Run(words))
 }
 
-func (s *twoSites) protectFirstVolume() {
+// setUpSites also opens both consoles to the network, and creates their users.
+func (s *twoSites) setUpSites() {
 	token := joinToken.FindString(s.page.Run("setup standby"))
-	s.page.Replace("TOKEN", "'> "+token[:70]+"\n> "+token[70:]+"'") // as a reply to a mail quotes it
+	s.addConsoleUser("--service provider")
+	s.addConsoleUser("--service gateway")
+
+	s.source.run("weir setup source --dry-run '> " + token[:70] + "\n> " + token[70:] + "'") // as a reply to a mail quotes it
+	s.page.Replace("TOKEN", token)
 	s.next("setup source")
-	s.host.paste(s.next("create web"), "To save the secret")
+	s.addConsoleUser("--service gateway")
+
+	s.advice.Follow("setup source --console")
+	s.advice.Follow("setup standby --console")
+	s.advice.Follow("on each source host")
+}
+
+func (s *twoSites) addConsoleUser(words string) {
+	const password = "correct horse 7"
+	s.advice.Type(password, password)
+	s.advice.Follow(words)
+}
+
+var (
+	chapSecret = regexp.MustCompile(`(?m)^CHAP secret +(\S+)`)
+	targetName = regexp.MustCompile(`iqn\.[\w.:-]+`)
+)
+
+// create runs the page's command that creates a volume with a secret.
+func (s *twoSites) create(volume string) printed {
+	out := s.page.Run("create " + volume)
+	s.secrets[volume] = chapSecret.FindStringSubmatch(out)[1]
+	s.advice.Follow("volume attach " + volume)
+	return printedBy(out)
+}
+
+func (s *twoSites) protectFirstVolume() {
+	s.host.paste(s.create("web"), "To save the secret")
 	s.host.attachAsPrinted(s.next("attach web"))
 	s.expectOnlyPath(gatewayAddress)
 	s.host.run("echo first >/mnt/web/note; sync")
@@ -128,9 +178,11 @@ func (s *twoSites) expectOnlyPath(address string) {
 
 // adoptDisk gives the gateway a block device with the owner and mode that udev gives to a LUN.
 func (s *twoSites) adoptDisk() {
-	content, image := make([]byte, 4<<20), filepath.Join(s.t.TempDir(), "lun")
-	rand.Read(content)
-	check(s.t, os.WriteFile(image, content, 0o600))
+	image := filepath.Join(s.t.TempDir(), "lun")
+	s.archive = make([]byte, 4<<20)
+	rand.Read(s.archive)
+	check(s.t, os.WriteFile(image, s.archive, 0o600))
+
 	out, err := harness.Run(s.ctx, "losetup", "--find", "--show", image)
 	check(s.t, err)
 	device := strings.TrimSpace(out)
@@ -144,14 +196,37 @@ func (s *twoSites) adoptDisk() {
 	major, minor, _ := strings.Cut(strings.TrimSpace(string(number)), ":")
 	s.source.run(fmt.Sprintf("mkdir /dev/vg0; mknod -m 660 /dev/vg0/archive b %s %s; chgrp disk /dev/vg0/archive", major, minor))
 
-	s.next("--adopt")
+	s.create("archive")
+	s.writeArchive(gatewayAddress, 1)
 	s.source.run("weir wait archive")
-	s.standby.run("sha256sum /srv/standby/archive-*.img", fmt.Sprintf("%x", sha256.Sum256(content)))
+	s.expectArchive(s.standby, "/srv/standby/archive-*.img")
+}
+
+// writeArchive fills one MiB of the volume archive with the number of that MiB. QEMU logs in with
+// the volume's secret, from the network of the computer that has the address.
+func (s *twoSites) writeArchive(address string, mib int) {
+	s.t.Helper()
+	gateway := map[string]*host{gatewayAddress: s.source, standbyAddress: s.standby}[address]
+	target := targetName.FindString(gateway.run("weir volume show archive"))
+	uri := fmt.Sprintf("iscsi://archive%%%s@%s/%s/0", s.secrets["archive"], address, target)
+
+	write := fmt.Sprintf("write -P %[1]d %[1]dM 1M", mib)
+	_, err := harness.Run(s.ctx, "nsenter", "--target", gateway.pid, "--net", "qemu-io", "-f", "raw", "-c", write, uri)
+	check(s.t, err)
+	copy(s.archive[mib<<20:], bytes.Repeat([]byte{byte(mib)}, 1<<20))
+}
+
+func (s *twoSites) expectArchive(h *host, path string) {
+	s.t.Helper()
+	h.run("sha256sum "+path, fmt.Sprintf("%x", sha256.Sum256(s.archive)))
 }
 
 func (s *twoSites) addVolumeOverNBD() {
 	s.next("setup standby --nbd")
+	s.advice.Follow("on each source host")
+
 	s.host.attachAsPrinted(s.next("create db"))
+	s.advice.Follow("volume attach db")
 	s.db = s.host.startWriter("db")
 }
 
@@ -203,7 +278,10 @@ func (s *twoSites) failOver() {
 	s.standby.await("weir status | grep unreachable")
 	lastWeb, lastDB := s.web.abandon(), s.db.abandon()
 
+	s.standby.run("weir status")
 	s.next("failover")
+	s.advice.Follow("--replace")
+
 	steps := s.next("--replace")
 	s.web.removeAttachment(steps.below(withMultipath))
 	s.db.removeAttachment(steps.below(overNBD))
@@ -211,8 +289,32 @@ func (s *twoSites) failOver() {
 	s.expectOnlyPath(standbyAddress)
 	s.host.expectHistory("web", sentWeb, lastWeb+1) // a write may have arrived without its acknowledgement
 	s.host.expectHistory("db", sentDB, lastDB+1)
-	s.host.run("echo standby >/mnt/web/note; echo standby >/mnt/db/note")
-	s.web, s.db = s.host.startWriter("web"), s.host.startWriter("db")
+	s.resumeWrites("standby")
+}
+
+// resumeWrites leaves a note on both volumes, and starts their writers.
+func (s *twoSites) resumeWrites(note string) {
+	s.host.run("echo " + note + " | tee /mnt/web/note >/mnt/db/note")
+	s.web = s.host.startWriter("web")
+	s.db = s.host.startWriter("db")
+}
+
+// administerAtStandby runs a gateway's commands on the computer that also has the node.
+func (s *twoSites) administerAtStandby() {
+	s.standby.run("weir session list", hostAddress, "web", "db")
+	s.standby.run("weir volume list", "web", "db", "archive")
+	s.standby.run("weir wait web", "is committed")
+	s.standby.run("weir verify web", "equal")
+	s.standby.run("weir volume access show db", hostAddress)
+	s.standby.run("weir volume resize db +8M")
+
+	// The secret of archive is lost. The host of web still has its own, which must keep working.
+	s.secrets["archive"] = "a-new-secret-123"
+	for volume, secret := range s.secrets {
+		s.standby.run("echo " + secret + " >" + volume + ".secret")
+		s.advice.Follow("access set " + volume)
+	}
+	s.writeArchive(standbyAddress, 2)
 }
 
 // attach attaches and mounts both volumes, which have file systems.
@@ -228,29 +330,100 @@ func (s *twoSites) returnHomeGateway() {
 	s.onBridge("ip link set gw1 master br0")
 	s.source.run("systemctl start weir-gateway")
 	s.source.await("weir group show web | grep -i 'failed over'")
+	s.source.run("weir status")
 	s.awaitWrites()
 	s.expectOnlyPath(standbyAddress)
 	s.host.run("! ss -Htn state established dst " + gatewayAddress + " | grep .")
 }
 
-func (s *twoSites) failBack() {
-	s.next("forget web")
-	s.next("forget db")
-	s.next("--hold")
-	s.next("--yes")
-	steps := s.next("--detach")
-	s.awaitWrites()
-	lastWeb, lastDB := s.web.stop(), s.db.stop()
-	s.host.paste(steps, "Linux over iSCSI", toDetach)
-	s.host.paste(steps, overNBD, toDetach)
-	s.next("failback web")
+// lastWrites has the last numbers that the host has written.
+type lastWrites struct{ web, db int }
 
+// detach stops the writers, and runs the printed steps that detach both volumes.
+func (s *twoSites) detach(steps printed) lastWrites {
+	s.t.Helper()
+	last := lastWrites{web: s.web.stop(), db: s.db.stop()}
+	s.host.paste(steps, overISCSI, toDetach)
+	s.host.paste(steps, overNBD, toDetach)
+	return last
+}
+
+// expectData checks that the host finds all of its writes at the gateway with the address.
+func (s *twoSites) expectData(address string, last lastWrites, note string) {
+	s.t.Helper()
+	s.expectOnlyPath(address)
+	s.host.expectHistory("web", last.web, last.web)
+	s.host.expectHistory("db", last.db, last.db)
+	s.host.run("cat /mnt/web/note /mnt/db/note", note+"\n"+note+"\n")
+}
+
+// failBack returns all three volumes with one command at each site. The only question also covers
+// the host that was attached when the gateway was lost.
+func (s *twoSites) failBack() {
+	last := s.detach(s.next("--detach"))
+	s.next("failback gw1")
+
+	s.advice.Type("y")
+	out := s.page.Run("failback gw1")
+	if strings.Count(out, "[y/N]") != 1 || !strings.Contains(out, hostAddress) {
+		s.t.Error("the authorization must list the host, and ask once")
+	}
+
+	s.advice.Follow("attach the volumes at home")
 	s.attach(s.next("attach web db"))
-	s.expectOnlyPath(gatewayAddress)
-	s.host.expectHistory("web", lastWeb, lastWeb)
-	s.host.expectHistory("db", lastDB, lastDB)
-	s.host.run("cat /mnt/web/note /mnt/db/note", "standby\nstandby\n")
+	s.expectData(gatewayAddress, last, "standby")
 	s.expectGrown()
-	s.host.run("echo home >/mnt/web/note; umount /mnt/web /mnt/db")
+	s.expectArchive(s.source, "/dev/vg0/archive")
+	s.writeArchive(gatewayAddress, 3) // with the secret that was set at the standby site
+
+	s.resumeWrites("home")
+	s.source.run("weir wait web; weir verify web; weir verify db; weir verify archive", "on 1 disk")
+}
+
+// migrate moves the group of web and db to the standby site. After the first command, the printed
+// advice leads the way.
+func (s *twoSites) migrate() {
+	s.source.run("weir migrate start web --wait")
+	last := s.detach(printedBy(s.source.run("weir volume attach web db --detach")))
+	s.advice.Follow("migrate cutover")
+	s.source.run("weir status --check")
+
+	s.advice.Follow("--serve")
+	s.advice.Follow("--replace")
+	steps := printedBy(s.standby.run("weir volume attach web db --replace --for multipath"))
+	s.host.paste(steps, withMultipath, toRemove)
+	s.host.paste(steps, overNBD, toRemove)
+	s.attach(steps)
+
+	s.expectData(standbyAddress, last, "home")
+	s.resumeWrites("moved")
+}
+
+// returnFromMigration copies the changes home while the host writes.
+func (s *twoSites) returnFromMigration() {
+	s.standby.run("weir failback web --hold")
+	s.advice.Type("y")
+	held := s.advice.Follow("to authorize")
+	s.awaitWrites()
+
+	s.advice.Follow("--detach")
+	last := s.detach(printedBy(held))
+	s.advice.Follow("to move the volumes home")
+
+	s.advice.Follow("attach the volumes at home")
+	s.attach(printedBy(s.source.run("weir volume attach web db --for multipath")))
+	s.expectData(gatewayAddress, last, "moved")
+	s.host.run("umount /mnt/web /mnt/db")
 	s.source.run("weir wait web; weir verify web; weir verify db", "on 1 disk")
+}
+
+// undoCutover takes the other way that a cutover offers.
+func (s *twoSites) undoCutover() {
+	s.source.run("weir migrate start archive --wait")
+	s.advice.Follow("migrate cutover")
+	s.advice.Follow("group takeover archive")
+
+	s.writeArchive(gatewayAddress, 0)
+	s.source.run("weir wait archive; weir snapshot export archive@latest /root/archive.img")
+	s.expectArchive(s.source, "/root/archive.img")
 }
