@@ -6,6 +6,9 @@
 // scenario has to know, addresses and process ids, it gets as JSON in WEIR_SCENARIO. Screenshots of
 // every step are left in build/browser.
 //
+// In a scenario that playAdvised starts, each command that a page offers with a Copy button is
+// subject to the rules of [github.com/weirstor/weir/tests/guide.Advice].
+//
 // client/ has a TypeScript program that uses a client generated from the OpenAPI document.
 //
 // node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the

@@ -91,6 +91,11 @@ type line struct {
 	Note    string  `json:"note"`
 	Ask     string  `json:"ask"`
 	Seconds float64 `json:"seconds"`
+
+	Offer  string `json:"offer"`  // a sentence and the commands below it
+	Origin string `json:"origin"` // of the page that has the offer
+	Follow string `json:"follow"` // some words of the step to run
+	Type   string `json:"type"`   // the answer to that step's question
 }
 
 // play runs a scenario with facts as its input.
@@ -103,12 +108,21 @@ func play(t *testing.T, ctx context.Context, scenario string, facts map[string]a
 // each.
 func playWith(t *testing.T, ctx context.Context, scenario string, facts map[string]any, actions map[string]func()) {
 	t.Helper()
+	playAdvised(t, ctx, scenario, facts, nil, actions)
+}
+
+// playAdvised is playWith for a scenario that must run the commands that its pages offer, unless
+// advice is nil.
+func playAdvised(t *testing.T, ctx context.Context, scenario string, facts map[string]any, advice *consoles,
+	actions map[string]func()) {
+	t.Helper()
 	shots := filepath.Join("..", "..", "build", "browser", scenario)
 	if err := os.MkdirAll(shots, 0o755); err != nil {
 		t.Fatal(err)
 	}
 
 	facts["shots"] = shots
+	facts["advised"] = advice != nil
 	text, err := json.Marshal(facts)
 	if err != nil {
 		t.Fatal(err)
@@ -138,6 +152,14 @@ func playWith(t *testing.T, ctx context.Context, scenario string, facts map[stri
 		var l line
 		if err := json.Unmarshal(sc.Bytes(), &l); err != nil {
 			t.Logf("%s: %s", scenario, sc.Text())
+			continue
+		}
+
+		if l.Offer != "" || l.Follow != "" {
+			advice.handle(l)
+			if l.Follow != "" {
+				fmt.Fprintln(answers)
+			}
 			continue
 		}
 

@@ -19,6 +19,27 @@ export function ask(action) {
   return new Promise((resolve) => process.stdin.once("data", resolve));
 }
 
+// followAdvice has the Go test run the newest offered command that has the words in it or above it. type answers its question.
+export function followAdvice(words, type = "") {
+  say({ follow: words, type });
+  return new Promise((resolve) => process.stdin.once("data", resolve));
+}
+
+const offered = new Set();
+
+// reportOffers passes on each block of a page that has a Copy button, also in closed details, with the sentence above it.
+// A block that a daemon has shown before is no new advice.
+async function reportOffers(page) {
+  if (!facts.advised || !page) return;
+  const origin = new URL(page.url()).origin;
+  const offers = await page.locator(".copy").evaluateAll((all) => all.map((block) =>
+    `${(block.previousElementSibling?.textContent ?? "").replaceAll(/\s+/g, " ")}\n${block.querySelector("pre").textContent}`));
+  for (const offer of offers) {
+    if (!offered.has(origin + offer)) say({ offer, origin });
+    offered.add(origin + offer);
+  }
+}
+
 let browser, failed = false;
 const children = new Set();
 
@@ -81,6 +102,7 @@ export async function step(name, page, body) {
   let error;
   try {
     await body();
+    await reportOffers(page);
     if (page?.complaints.length) error = "the page complained: " + page.complaints.join("; ");
   } catch (e) {
     error = String(e.message || e);
@@ -151,6 +173,7 @@ export async function sees(page, place, text) {
     throw new Error(`${place} does not show ${text}, but: ${now.slice(0, 500)}`);
   });
   await page.waitForLoadState(); // a form needs the scripts, which run after its text is shown
+  await reportOffers(page);
   return l;
 }
 
