@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -144,10 +145,22 @@ func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api
 	return api.Filled(v), err
 }
 
+// recoveryCalls are the long calls that bring back data or machines, or that such a call needs
+// first. When an admin starts one as a job, the other jobs must not keep it from running.
+var recoveryCalls = []*calls.Spec{
+	calls.Failover.Spec, calls.FailoverGroups.Spec, calls.FailoverPlan.Spec, calls.Cutover.Spec, calls.CutoverPlan.Spec,
+	calls.Revert.Spec, calls.RestoreMachine.Spec, calls.AssembleSnapshot.Spec, calls.StopRun.Spec,
+}
+
 // asJob starts a long call as a job, and responds with the job and its location.
 func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error {
 	caller := auth.From(req.http.Context())
-	j, err := d.jobs.Start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
+	start := d.jobs.Start
+	if caller.Role.May(auth.Admin) && slices.Contains(recoveryCalls, r.Spec) {
+		start = d.jobs.StartUrgent
+	}
+
+	j, err := start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
 		return d.call(auth.With(ctx, caller), r, req.in, report)
 	})
 	if err != nil {

@@ -20,6 +20,10 @@ import (
 const (
 	jobsKept   = 200 // finished jobs that are kept
 	runningMax = 32
+
+	// urgentMax only bounds the memory. It is far above the number of groups that a daemon can have
+	// in a failover or a revert at once.
+	urgentMax = 4096
 )
 
 var (
@@ -60,6 +64,7 @@ type Manager struct {
 type job struct {
 	api.Job
 	id     uint64
+	urgent bool
 	cancel context.CancelCauseFunc
 	passed func() bool // reports whether the work is past its point of no return; nil if it has not run in this process
 }
@@ -127,6 +132,16 @@ func (m *Manager) writeUnlessFull(j *job) error {
 // Start runs work as a job. The job is on stable storage when Start returns, unless the disk is
 // full. It returns api.ErrTooMany if too many jobs are running.
 func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
+	return m.start(kind, title, by, work, false)
+}
+
+// StartUrgent is like Start, for a job that recovers data or machines. The jobs of Start never keep
+// it from running.
+func (m *Manager) StartUrgent(kind, title, by string, work Work) (api.Job, error) {
+	return m.start(kind, title, by, work, true)
+}
+
+func (m *Manager) start(kind, title, by string, work Work, urgent bool) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -136,12 +151,17 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 
 	running := 0
 	for _, j := range m.mu.byID {
-		if !j.Over() {
+		if !j.Over() && j.urgent == urgent {
 			running++
 		}
 	}
 
-	if running >= runningMax {
+	limit := runningMax
+	if urgent {
+		limit = urgentMax
+	}
+
+	if running >= limit {
 		return api.Job{}, api.WithAdvice(fmt.Errorf("%w: %d jobs are already running", api.ErrTooMany, running),
 			api.Step("wait for one, or cancel it; to list them, run", "weir job list"))
 	}
@@ -149,7 +169,8 @@ func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	id := m.mu.last + 1
 	now := m.opt.Now()
 	j := &job{
-		id: id,
+		id:     id,
+		urgent: urgent,
 		Job: api.Job{
 			ID:      strconv.FormatUint(id, 10),
 			Kind:    kind,
