@@ -361,7 +361,7 @@ func (s *System) open(l restartState) error {
 		return nil
 	})
 
-	s.proc.Event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.Role.Words()))
+	s.proc.Event("info", "system.ready", fmt.Sprintf("weir (%s) is ready", s.proc.Role.Words()))
 	return nil
 }
 

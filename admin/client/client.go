@@ -224,8 +224,16 @@ func decodeAnswer(resp *http.Response, out any) error {
 	return nil
 }
 
-// send makes the request; the caller closes the body.
-func (c *Client) send(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
+// send makes the request of a call; the caller closes the body.
+func (c *Client) send(ctx context.Context, call *calls.Spec, r calls.Request) (*http.Response, error) {
+	if call.Changes() {
+		recordChange(ctx)
+	}
+	return c.request(ctx, call.Method, call.URL(r), r)
+}
+
+// request makes an HTTP request; the caller closes the body.
+func (c *Client) request(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
 	var body io.Reader = bytes.NewReader(r.Body)
 	if r.Stream != nil {
 		body = io.NopCloser(r.Stream) // the caller owns it

@@ -103,7 +103,7 @@ func all[T, In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out
 	}
 
 	for {
-		p, err := answer[page](c.send(ctx, call.Method, call.URL(r), r))
+		p, err := answer[page](c.send(ctx, call.Spec, r))
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +121,7 @@ func (c *Client) call(ctx context.Context, call *calls.Spec, in any, header, val
 		return nil, err
 	}
 	r.Header.Set(header, value)
-	return c.send(ctx, call.Method, call.URL(r), r)
+	return c.send(ctx, call, r)
 }
 
 func answer[Out any](resp *http.Response, err error) (Out, error) {

@@ -69,5 +69,5 @@ func (c *Client) Background(ctx context.Context, what, of string, query url.Valu
 		r.Path[name] = of
 	}
 
-	return answer[api.Job](c.send(ctx, call.Method, call.URL(r), r))
+	return answer[api.Job](c.send(ctx, call, r))
 }

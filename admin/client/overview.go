@@ -95,7 +95,7 @@ func (c *Client) Events(ctx context.Context, event func(api.Event), state func(a
 
 // Health returns the daemon's health. The error is nil if and only if the frontends are open.
 func (c *Client) Health(ctx context.Context) (api.Health, error) {
-	resp, err := c.send(ctx, http.MethodGet, "/healthz", calls.Request{})
+	resp, err := c.request(ctx, http.MethodGet, "/healthz", calls.Request{})
 	if err != nil {
 		return api.Health{}, err
 	}

@@ -10,20 +10,17 @@ import (
 //go:embed examples.txt
 var examples string
 
-// lifeExamples replicate a volume, and then follow a machine from its protection to its return
-// after a failover.
+// lifeExamples follow a volume from the set-up to its return after a failover.
 const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
-  weir setup source TOKEN               # on the gateway, or each host with VMs
-  weir volume create web 20G --protect  # prints the steps for a host
-
-  weir protect vm web --standby /srv/standby
-  weir machine list
-  weir restore web --at 14:00 --stop --start
-  weir recovery new shop > shop.yaml    # from here on, on the standby host
-  weir recovery set shop.yaml
-  weir drill shop
-  weir failover --plan shop
-  weir failback --plan shop`
+  weir setup source TOKEN               # on the gateway, gw1, like the next six
+  weir volume create db 20G --protect   # a replicated volume with a standby disk
+  weir volume attach db                 # prints the steps for a host
+  weir status                           # is everything protected?
+  weir snapshot create db@upgrade       # names the present state
+  weir restore db --at 14:00:05         # goes back to any second of the last day
+  weir volume resize db +10G            # grows it while it is in use
+  weir failover gw1 --serve             # on the standby host, if gw1 is lost
+  weir failback gw1                     # on the standby host, and then on gw1`
 
 // groupExamples is the number of examples in the help of a command that only groups other commands.
 const groupExamples = 3

@@ -50,7 +50,8 @@ func setHelp(root *cobra.Command) {
 
 func printRootHelp(root *cobra.Command) {
 	w := root.OutOrStdout()
-	fmt.Fprintf(w, "%s\n\nUsage:\n  weir COMMAND [flags]\n\nExamples:\n%s\n", root.Long, root.Example)
+	fmt.Fprintf(w, "%s\n\nThe life of a volume, in ten commands:\n%s\n", root.Short, root.Example)
+	fmt.Fprintf(w, "\n%s\n\nUsage:\n  weir COMMAND [flags]\n  weir --version\n", root.Long)
 
 	for _, task := range tasksOf(root) {
 		var names, lines []string

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/analyze"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -59,6 +60,8 @@ func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root := newRoot(out, errOut)
 	root.AddCommand(manPagesCommand())
 	root.SetArgs(args)
+
+	ctx = client.TrackChanges(ctx)
 	c, err := root.ExecuteContextC(ctx)
 	if err = cli.Interrupted(ctx, c, err); err != nil && cli.WantsJSON(c) {
 		_ = json.NewEncoder(errOut).Encode(problemOf(err)) // there is nowhere left to report a write error
@@ -92,10 +95,13 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 			"the changes to a provider cluster. The cluster keeps recovery points, and standby disks from which the machines can\n" +
 			"start at the other site.",
 		Example:       lifeExamples,
+		Version:       operate.VersionLine(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.Flags().Bool("version", false, "print the version") // without cobra's -v, which is --verbose elsewhere
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.SetFlagErrorFunc(cli.FlagError)

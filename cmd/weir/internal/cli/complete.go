@@ -46,8 +46,8 @@ var usageWords = map[string]Candidates{
 	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
 	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": fixedWords("raw", "block", "nbd"), "SCHEDULE": fixedWords("unlimited", "default"),
 	"FILE": FileNames, "DIR": FileNames, "FILE|DIR": FileNames, "PATH": FileNames, "PLACE": FileNames, "SOURCE": FileNames, "TRACE": FileNames, "/dev/nbdN": FileNames,
-	"PLAN": planNames, "RUN": FreeText, "SEED": FreeText, "GATEWAY": FreeText,
-	"RECEIVER": FreeText, "NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
+	"PLAN": planNames, "RUN": FreeText, "SEED": seedNames, "SERVICE": fixedWords("provider", "gateway", sourceName), "GATEWAY": FreeText,
+	"RECEIVER": receiverNames, "NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
 }
 
 // candidatesFor returns the completions for a word of a usage line. The word is either in
@@ -128,8 +128,8 @@ func Complete(offers ...Candidates) cobra.CompletionFunc {
 	}
 }
 
-// names fetches the candidates from the daemon that the command line selects. On any error it
-// returns none.
+// names fetches the candidates from the daemon that the command line selects, or from each service
+// of this computer. A daemon that fails adds none.
 func (o Candidates) names(c *cobra.Command, typed string) (names []string, more bool) {
 	value := func(flag string) string {
 		if f := c.Flag(flag); f != nil {
@@ -142,24 +142,30 @@ func (o Candidates) names(c *cobra.Command, typed string) (names []string, more 
 		context:     value("context"),
 		admin:       value("admin"),
 		data:        value("data"),
+		service:     value("service"),
 		token:       value("token-file"),
 		ca:          value("ca"),
 		fingerprint: value("fingerprint"),
 	}
 
-	d, err := r.Connect()
-	if err != nil {
-		return nil, false
-	}
-	defer d.Close()
-
 	ctx, cancel := context.WithTimeout(c.Context(), completionTimeout)
 	defer cancel()
 
-	names, more, err = o.fetch(ctx, d, typed)
-	if err != nil {
-		return nil, false
+	add := func(d *client.Client) error {
+		found, continued, err := o.fetch(ctx, d, typed)
+		if err != nil {
+			return err
+		}
+		more = more || continued
+		names = append(names, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(names, n) })...)
+		return nil
 	}
+
+	_ = r.Do(add) // a shell cannot show an error here
+	for _, s := range r.Others() {
+		_ = s.ask(add)
+	}
+
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, typed) }), more
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/contexts"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -156,6 +157,16 @@ var certificateNames = fromList(func(ctx context.Context, d *client.Client) ([]a
 	l, err := d.Certificates(ctx)
 	return l.Items, err
 }, func(c api.Certificate) (string, string) { return c.Name, c.Role + ", " + c.State })
+
+var seedNames = fromList(func(ctx context.Context, d *client.Client) ([]api.Seed, error) {
+	list, err := client.Do(ctx, d, calls.ListSeeds, calls.None{})
+	return list.Items, err
+}, func(s api.Seed) (string, string) { return s.ID, s.Source })
+
+var receiverNames = fromList(func(ctx context.Context, d *client.Client) ([]api.AlertReceiver, error) {
+	a, err := d.Alerts(ctx)
+	return a.Receivers, err
+}, func(r api.AlertReceiver) (string, string) { return r.ID, r.Name })
 
 // ruleNames and silenceNames complete the arguments of weir alert silence and unsilence.
 var (

@@ -7,10 +7,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 var decisionContinues = api.Step("The gateway still carries out a decision that it has received. To check, run", "weir group show")
+
+// changeContinues is the advice for an interrupted command that has asked a daemon for a change, and
+// is not in AfterInterrupt.
+var changeContinues = api.Step("The daemon may have received the request. It finishes an operation that has passed its point of no return, "+
+	"and cancels any other. To see the outcome, run", "weir audit --limit 5")
+
+// planMoveContinues replaces the advice of weir migrate cutover with --plan.
+const planMoveContinues = "A planned move that a node has started continues. A gateway finishes its move once a group is fenced, " +
+	"and otherwise rolls it back. To follow or finish the move, repeat the command."
 
 // AfterInterrupt says, by command, what becomes of the operation when the command is interrupted.
 var AfterInterrupt = map[string]string{
@@ -30,16 +40,29 @@ var AfterInterrupt = map[string]string{
 	"weir group overwrite": decisionContinues,
 	"weir drill":           api.Step("A drill that has started continues. To follow it, repeat the command; to end it, run", "weir recovery stop PLAN"),
 	"weir failover":        api.Step("The node finishes a failover that had fenced a group, and that of a plan. Otherwise nothing was failed over. To check, run", "weir failover"),
-	"weir job wait":        api.Step("The job continues. To check, run", "weir job list"),
+	"weir restore":         api.Step("A restore that had started to write finishes in the background. Otherwise nothing was restored. To see which, run", "weir events"),
+	"weir failback":        api.Step("A failback that has started continues, and so does one that you have authorized. To check, run", "weir failback"),
+	"weir machine retire": api.Step("A retirement that the node has recorded continues. Otherwise nothing was changed. To see which, run",
+		"weir machine list"),
+	"weir job wait": api.Step("The job continues. To check, run", "weir job list"),
 }
 
 // Interrupted returns exit.ErrInterrupted, with advice, if c failed with err because a signal
-// canceled ctx. Otherwise it returns err. Advice in err takes precedence over AfterInterrupt.
+// canceled ctx. Otherwise it returns err. Advice in err takes precedence over AfterInterrupt. ctx
+// must come from client.TrackChanges.
 func Interrupted(ctx context.Context, c *cobra.Command, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx)) {
 		return err
 	}
+
 	action := AfterInterrupt[c.CommandPath()]
+	switch {
+	case c.CommandPath() == "weir migrate cutover" && c.Flags().Changed("plan"):
+		action = planMoveContinues
+	case action == "" && client.ChangeSent(ctx):
+		action = changeContinues
+	}
+
 	if a := (interface{ Action() string })(nil); errors.As(err, &a) {
 		action = a.Action()
 	}

@@ -1,94 +1,138 @@
 package cli
 
 import (
-	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
-	"time"
-
-	"github.com/spf13/cobra"
+	"strings"
+	"syscall"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// gatewayCommands are the top-level commands that go to the gateway of a computer that also runs a
-// node.
-var gatewayCommands = []string{"protect", "restore", "pair"}
-
-// visibleServices returns the packaged services that the user can see, unless they run a daemon of
-// their own at the default address.
-func visibleServices() []service.Role {
-	if _, err := runfile.At(client.DefaultAddress); err == nil {
-		return nil
-	}
-	return service.Configured()
+// Installation is the state of the Debian package on a computer.
+type Installation struct {
+	Installed bool
+	Roles     []service.Role            // the services that are configured, if the user can see them
+	Source    service.Role              // on a host with two gateways, the one for its own VMs
+	Data      func(service.Role) string // returns the data directory of a service
 }
 
-// serviceData returns the data directory of the packaged service that c should use, or "" if there
-// are no visibleServices.
-func serviceData(c *cobra.Command) (string, error) {
-	roles := visibleServices()
-	if len(roles) == 0 {
-		return "", nil
+// ReadInstallation returns the installation of this computer. Tests replace it.
+var ReadInstallation = func() Installation {
+	_, err := os.Stat("/lib/systemd/system/" + service.Gateway.Unit())
+	found := Installation{
+		Installed: err == nil,
+		Source:    service.SourceGateway(),
+		Data:      service.Role.Data,
 	}
 
-	for c != nil && c.HasParent() && c.Parent().HasParent() {
-		c = c.Parent()
+	// A daemon that the user has started at the default address hides the services.
+	if _, err := runfile.At(client.DefaultAddress); err != nil {
+		found.Roles = service.Configured()
+	}
+	return found
+}
+
+// sourceName is the value of --service for Installation.Source.
+const sourceName = "source"
+
+// Service is a daemon that the package runs on this computer.
+type Service struct {
+	Name  string // the value of --service
+	Title string // for messages, such as "the gateway"
+	role  service.Role
+	data  string
+}
+
+func (in Installation) service(role service.Role) Service {
+	s := Service{Name: string(role), Title: "the gateway", role: role, data: in.Data(role)}
+	switch {
+	case role == service.Provider:
+		s.Title = "the provider node"
+	case role == in.Source:
+		s.Name = sourceName
+		s.Title = "the gateway of this host's own volumes and VMs"
+	case in.Source != "":
+		s.Title = "the standby gateway"
+	}
+	return s
+}
+
+// services returns the services among which a command chooses: the node, the gateway of the host's
+// own VMs, and then the standby gateway. Without a node, it returns at most one.
+func (in Installation) services() ([]Service, error) {
+	hasNode := slices.Contains(in.Roles, service.Provider)
+	if hasNode && slices.Contains(in.Roles, service.SecondGateway) && in.Source == "" {
+		return nil, api.WithAdvice(fmt.Errorf("%w: the link %s is missing", api.ErrUnavailable, service.SourceLink),
+			api.Step("to repair the set-up, run", "weir setup source"))
 	}
 
-	preferred := []service.Role{service.Provider, service.Gateway, service.Up}
-	if c != nil && slices.Contains(gatewayCommands, c.Name()) {
-		preferred = []service.Role{service.Gateway, service.Up, service.Provider}
-	}
-
-	// A service that is down is not replaced by another, for which the command would mean something
-	// else.
-	role := preferred[slices.IndexFunc(preferred, func(r service.Role) bool { return slices.Contains(roles, r) })]
-	if c != nil && slices.Contains(roles, service.Provider) && slices.Contains(roles, service.SecondGateway) {
-		var err error
-		if role, err = chooseDirection(c); err != nil {
-			return "", err
+	var all []Service
+	for _, role := range []service.Role{service.Provider, in.Source, service.Gateway, service.SecondGateway, service.Up} {
+		if s := in.service(role); slices.Contains(in.Roles, role) && !slices.Contains(all, s) {
+			all = append(all, s)
 		}
 	}
 
-	if _, err := runfile.InDir(role.Data()); err != nil {
-		return "", api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "%s", api.Step("to see whether the service is running", "systemctl status "+role.Unit()))
+	if !hasNode {
+		return all[:min(len(all), 1)], nil
 	}
-	return role.Data(), nil
+	return all, nil
 }
 
-// homeFlags are the flags of weir failback that only a gateway uses.
-var homeFlags = []string{"yes", "dry-run", "dir", "libvirt", "release", "undo", "lost"}
-
-// chooseDirection returns the service for a top-level command on a host that is both a source host
-// and a standby host.
-func chooseDirection(c *cobra.Command) (service.Role, error) {
-	switch source := service.SourceGateway(); {
-	case source == "":
-		return "", api.Advise(fmt.Errorf("%w: the link %s is missing", api.ErrUnavailable, service.SourceLink), "%s", api.Step("to repair the set-up", "weir setup source"))
-	case c.Name() == "migrate":
-		return "", api.Advise(fmt.Errorf("%w: this computer is both a source host and a standby host, so machines can move in either direction", api.ErrInvalid),
-			"to move the other site's machines here, add --data %s; to move this host's machines away, add --data %s", service.Provider.Data(), service.SourceLink)
-	case slices.Contains(gatewayCommands, c.Name()), c.Name() == "failback" && (slices.ContainsFunc(homeFlags, c.Flags().Changed) || awaitsMachines(source)):
-		return source, nil
+// named returns the service for a value of --service.
+func (in Installation) named(name string) (Service, error) {
+	var names []string
+	for _, role := range in.Roles {
+		s := in.service(role)
+		if name == s.Name || name == string(role) {
+			return s, nil
+		}
+		names = append(names, s.Name)
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "note: this command concerns the other site's machines; for this host's own VMs, add --data %s\n", service.SourceLink)
-	return service.Provider, nil
+
+	err := fmt.Errorf("%w: this computer has no service %q", exit.ErrUsage, name)
+	if len(names) == 0 {
+		return Service{}, api.Advise(err, "--service needs the services of the Debian package, which only root can use")
+	}
+	return Service{}, api.Advise(err, "its services are: %s", strings.Join(names, ", "))
 }
 
-// awaitsMachines reports whether a gateway has a part in an unfinished failback.
-func awaitsMachines(gateway service.Role) bool {
-	d, err := client.New(client.Options{Data: gateway.Data()})
-	if err != nil {
-		return false
+// checkRunning returns an error with advice if the service has announced no address.
+func (s Service) checkRunning() error {
+	if _, err := runfile.InDir(s.data); err != nil {
+		return s.explain(fmt.Errorf("%w: %w", api.ErrUnavailable, err))
 	}
-	defer d.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	runs, _ := client.Do(ctx, d, calls.ListFailbackRuns, calls.None{}) // without its cluster, it can authorize none
-	return slices.ContainsFunc(runs.Items, func(r api.FailbackRun) bool { return r.Ended.IsZero() })
+	return nil
+}
+
+// explain replaces the advice of an error that shows the service to be down.
+func (s Service) explain(err error) error {
+	return api.WithAdvice(err, api.Step("to see whether the service is running, run", "systemctl status "+s.role.Unit()))
+}
+
+// ask connects to the service, and runs call.
+func (s Service) ask(call func(*client.Client) error) error {
+	r := &Remote{chosen: s}
+	return r.adviseOnRefusal(r.Do(call))
+}
+
+// adviseOnRefusal corrects the client's advice for a refused connection, which is to run weir up,
+// on a computer that has the package.
+func (r *Remote) adviseOnRefusal(err error) error {
+	switch {
+	case !errors.Is(err, syscall.ECONNREFUSED):
+		return err
+	case r.connected != Service{}:
+		return r.connected.explain(err)
+	case !r.namesDaemon() && ReadInstallation().Installed:
+		return api.WithAdvice(err, api.Step("if Weir is not set up on this computer yet, run as root", "weir setup"))
+	}
+	return err
 }

@@ -25,19 +25,38 @@ import (
 
 // Remote holds the flags that select a daemon and the output format.
 type Remote struct {
-	context, admin, data, token, ca, fingerprint string
-	JSON                                         bool
+	context, admin, data, service string
+	token, ca, fingerprint        string
+	JSON                          bool
 
-	command *cobra.Command // that has the flags
+	// An invocation chooses among several packaged services, if no daemon is named.
+	chosen    Service
+	choiceErr error
+
+	connected Service // the packaged service that Connect has used, if any
+
+	// collect replaces Print while a list is put together from several services.
+	collect func(v any, show func(*output.Printer)) error
+}
+
+// serviceFlag is the value of --service. It also leads from a command to its Remote.
+type serviceFlag struct{ remote *Remote }
+
+func (f serviceFlag) String() string { return f.remote.service }
+func (f serviceFlag) Type() string   { return "string" }
+
+func (f serviceFlag) Set(name string) error {
+	f.remote.service = name
+	return nil
 }
 
 // AddFlags adds the connection flags and --json to c and its subcommands.
 func (r *Remote) AddFlags(c *cobra.Command) {
-	r.command = c
 	p := c.PersistentFlags()
 	p.StringVar(&r.context, "context", "", "saved `CONTEXT` that selects the daemon; see weir context (WEIR_CONTEXT)")
 	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
 	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, from which its address is read (WEIR_DATA)")
+	p.Var(serviceFlag{r}, "service", "packaged `SERVICE` of this computer: provider, gateway or source (default: the one that can answer)")
 	p.StringVar(&r.token, "token-file", "", "`FILE` with an API token (or WEIR_TOKEN); not needed for a local daemon of the same user")
 	p.StringVar(&r.ca, "ca", "", "`FILE` with the daemon's certificate or its CA, for https addresses")
 	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` fingerprint that the daemon prints at startup, instead of --ca (WEIR_FINGERPRINT)")
@@ -55,7 +74,7 @@ func (r *Remote) Connect() (*client.Client, error) {
 	opt := client.Options{Address: r.admin, Data: r.data, Fingerprint: r.fingerprint}
 	if known.Name != "" {
 		opt.Address = known.Admin
-	} else if opt.Address == "" && opt.Data == "" {
+	} else if opt.Address == "" && opt.Data == "" && r.service == "" {
 		opt.Address, opt.Data = os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA")
 	}
 
@@ -63,10 +82,11 @@ func (r *Remote) Connect() (*client.Client, error) {
 		return nil, err
 	}
 
-	if opt.Address == "" && opt.Data == "" && opt.Token == "" {
-		if opt.Data, err = serviceData(r.command); err != nil {
+	if r.service != "" || cmp.Or(opt.Address, opt.Data, opt.Token) == "" {
+		if r.connected, err = r.packagedService(); err != nil {
 			return nil, err
 		}
+		opt.Data = r.connected.data
 	}
 
 	if opt.Fingerprint == "" && r.ca == "" {
@@ -85,11 +105,49 @@ func (r *Remote) Connect() (*client.Client, error) {
 	return client.New(opt)
 }
 
-// UsesServices reports whether Connect would choose among the packaged services of this computer.
-func (r *Remote) UsesServices() bool {
+// packagedService returns the running service to connect to, or the zero Service if the computer
+// has none.
+func (r *Remote) packagedService() (s Service, err error) {
+	switch {
+	case r.service != "":
+		s, err = ReadInstallation().named(r.service)
+	case r.chosen != Service{} || r.choiceErr != nil:
+		s, err = r.chosen, r.choiceErr
+	default:
+		all, err := ReadInstallation().services()
+		if len(all) == 0 {
+			return Service{}, err
+		}
+		s = all[0]
+	}
+
+	if err != nil {
+		return Service{}, err
+	}
+	return s, s.checkRunning()
+}
+
+// namesDaemon reports whether the flags, the environment or a context select the daemon.
+func (r *Remote) namesDaemon() bool {
 	known, err := r.selectedContext()
-	named := cmp.Or(known.Name, r.admin, r.data, r.token, os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA"), os.Getenv("WEIR_TOKEN"))
-	return err == nil && named == "" && len(visibleServices()) > 0
+	flags := cmp.Or(r.admin, r.data, r.service, r.token)
+	environment := cmp.Or(os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA"), os.Getenv("WEIR_TOKEN"))
+	return err != nil || cmp.Or(known.Name, flags, environment) != ""
+}
+
+// UsesServices reports whether Connect would choose among the packaged services of this computer.
+func (r *Remote) UsesServices() bool { return !r.namesDaemon() && len(ReadInstallation().Roles) > 0 }
+
+// several returns the node and the gateways among which the command must choose, or else nil.
+func (r *Remote) several() []Service {
+	if r.namesDaemon() {
+		return nil
+	}
+	all, _ := ReadInstallation().services() // Connect reports the error
+	if len(all) < 2 {
+		return nil
+	}
+	return all
 }
 
 // UseData makes Connect choose the daemon with this data directory.
@@ -158,6 +216,9 @@ func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*out
 
 // Print prints v as JSON if --json is set, and otherwise runs show.
 func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
+	if r.collect != nil {
+		return r.collect(v, show)
+	}
 	return output.Print(c, r.JSON, v, show)
 }
 
@@ -200,10 +261,12 @@ func (r *Remote) Other(daemon string) *Remote {
 func (r *Remote) selectedContext() (contexts.Context, error) {
 	name, current := r.context, false
 	switch {
+	case r.service != "" && cmp.Or(name, r.admin, r.data) != "":
+		return contexts.Context{}, fmt.Errorf("%w: --service names a daemon, and so does --context, --admin or --data: give one of them", exit.ErrUsage)
 	case name != "" && (r.admin != "" || r.data != ""):
 		return contexts.Context{}, fmt.Errorf("%w: --context names a daemon, and so does --admin or --data: give one of them", exit.ErrUsage)
 	case name != "":
-	case r.admin != "" || r.data != "":
+	case r.admin != "" || r.data != "" || r.service != "":
 		return contexts.Context{}, nil
 	case os.Getenv("WEIR_CONTEXT") != "":
 		name = os.Getenv("WEIR_CONTEXT")

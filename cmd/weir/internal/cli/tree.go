@@ -15,13 +15,15 @@ import (
 )
 
 // FinishTree gives every command at or below root the behaviour that its name, usage line and flags
-// imply: --group, --watch, JSON without a result, shell completion, usage errors, and durations in
-// days. Call it once, after all commands are added.
+// imply: --group, the choice of a daemon, volumes in place of groups, --watch, JSON without a result,
+// shell completion, usage errors, and durations in days. Call it once, after all commands are added.
 func FinishTree(root *cobra.Command) {
 	for _, c := range allCommands(root) {
 		addGroupFlag(c)
+		addInvocation(c)
 		addEmptyResult(c)
 		addDefaultWatch(c)
+		repeatIfWatched(c)
 		addCompletions(c)
 		wrapArgErrors(c)
 	}

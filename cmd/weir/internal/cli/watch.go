@@ -36,11 +36,26 @@ func addDefaultWatch(c *cobra.Command) {
 
 // AddWatch gives a command the flag --watch.
 func AddWatch(c *cobra.Command) {
-	w := &watcher{command: c.RunE, every: watchDefault}
-	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "repeat at intervals of this `TIME` (default 2s) until interrupted; with --json, print one line each time")
+	c.Flags().DurationP("watch", "w", watchDefault, "repeat at intervals of this `TIME` (default 2s) until interrupted; with --json, print one line each time")
 	f := c.Flags().Lookup("watch")
 	f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
-	c.RunE = w.run
+}
+
+// repeatIfWatched implements --watch around everything else that a command does.
+func repeatIfWatched(c *cobra.Command) {
+	if c.Flag("watch") == nil {
+		return
+	}
+
+	body := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		every, err := c.Flags().GetDuration("watch")
+		if err != nil {
+			return err
+		}
+		w := &watcher{command: body, every: every}
+		return w.run(c, args)
+	}
 }
 
 // watcher runs a command repeatedly.

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/lab/demo"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
@@ -40,7 +41,7 @@ func (f *daemonFlags) common(c *cobra.Command) {
 	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies whose X-Forwarded-For header is trusted")
 	p.StringVar(&f.flags.Certs, "certs", "", "`DIR` with ca.crt, node.crt, node.key (default DATA/certs)")
 	p.Var(&f.flags.Memory, "memory", "memory limit of the daemon; 0 means a quarter of the computer's or container's memory")
-	p.BoolVarP(&f.verbose, "verbose", "v", false, "log debug messages")
+	p.BoolVarP(&f.verbose, "verbose", "v", false, "log debug messages too; at a terminal, weir up otherwise logs only warnings and errors")
 }
 
 func (f *daemonFlags) gateway(c *cobra.Command) {
@@ -162,14 +163,22 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 		return err
 	}
 
-	level := slog.LevelInfo
-	if f.verbose {
-		level = slog.LevelDebug
-	}
-
+	level := logLevel(role, f.verbose, cli.AtTerminal(c))
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
 	ready := func(r appliance.Ready) { announce(c.OutOrStdout(), role, cfg, r) }
 	return appliance.Run(c.Context(), role, cfg, log, ready)
+}
+
+// logLevel returns the lowest level that a daemon logs. Somebody who tries weir up at a terminal
+// needs its addresses and its warnings, which the routine messages would hide.
+func logLevel(role api.Role, verbose, atTerminal bool) slog.Level {
+	switch {
+	case verbose:
+		return slog.LevelDebug
+	case role == api.RoleAll && atTerminal:
+		return slog.LevelWarn
+	}
+	return slog.LevelInfo
 }
 
 // announce prints the data directory and the addresses of a daemon that is ready.

@@ -1,6 +1,8 @@
 package groups
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -185,7 +187,7 @@ func groupPurge(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long:  "Run it at the gateway after weir group delete; or, if that gateway is gone, at a provider with GATEWAY/NAME.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupPurged, error) {
-			g, err := client.Do(c.Context(), d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: api.GroupPurge{Group: args[0], DryRun: !yes}})
+			g, err := purge(c, d, api.GroupPurge{Group: args[0], DryRun: !yes})
 			if err == nil && !yes {
 				err = api.Advise(fmt.Errorf("%w: group %s would be deleted permanently; points: %d, named: %d", api.ErrConflict, g.Name, g.Points, g.Named), "add --yes")
 			}
@@ -197,6 +199,26 @@ func groupPurge(r *cli.Remote) *cobra.Command {
 
 	c.Flags().BoolVar(&yes, "yes", false, "delete the points; without this flag, the command only counts them")
 	return c
+}
+
+// purge tries the name as that of a group first, because a gateway's status lacks the groups that it
+// has deleted. Only then can it be the name of a group's only volume.
+func purge(c *cobra.Command, d *client.Client, in api.GroupPurge) (api.GroupPurged, error) {
+	purged, refusal := client.Do(c.Context(), d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: in})
+	if !errors.Is(refusal, api.ErrNotFound) {
+		return purged, refusal
+	}
+
+	group, err := lookup.GroupOfVolumeName(c.Context(), d, in.Group)
+	if err != nil || group.Name == "" {
+		return purged, cmp.Or(err, refusal)
+	}
+	if err := group.CheckAlone(c); err != nil {
+		return purged, err
+	}
+
+	in.Group = group.Name
+	return client.Do(c.Context(), d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: in})
 }
 
 func groupGrant(r *cli.Remote) *cobra.Command {

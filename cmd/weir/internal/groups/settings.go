@@ -27,13 +27,16 @@ func groupLock(r *cli.Remote) *cobra.Command {
 	var in api.LockSet
 	var quota string
 	c := &cobra.Command{
-		Use:   "lock GROUP [DAYS|none]",
+		Use:   "lock [GROUP] [DAYS|none]",
 		Short: "Show or set for how many days points are locked against deletion",
-		Args:  cobra.RangeArgs(1, 2),
+		Args:  cobra.MaximumNArgs(2),
 		Long: "Once an hour the cluster locks the group's newest point for two days, and once a day it locks one for DAYS. No command,\n" +
 			"retention rule or clock at the gateway can delete a locked point. Set the lock on a provider node. It needs a quota, and\n" +
 			"--dry-run shows how large that must be. Only root on a provider node can shorten or remove a lock, with --shorten.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (l api.Lock, err error) {
+			if args, err = lookup.GroupAndValue(c, d, args, isDays); err != nil {
+				return l, err
+			}
 			if len(args) == 1 && (quota != "" || in != api.LockSet{}) {
 				return l, fmt.Errorf("%w: give the number of days; %s", exit.ErrUsage, api.Step("for example, run", "weir group lock "+shell.Word(args[0])+" 30"))
 			}
@@ -67,14 +70,19 @@ func groupLock(r *cli.Remote) *cobra.Command {
 func groupQuota(r *cli.Remote) *cobra.Command {
 	var former []formerVolume
 	return &cobra.Command{
-		Use:   "quota GROUP [BYTES|none]",
+		Use:   "quota [GROUP] [BYTES|none]",
 		Short: "Show or set the space that a group's points may use at the provider",
-		Args:  cobra.RangeArgs(1, 2),
+		Args:  cobra.MaximumNArgs(2),
 		Long: "The quota applies on each provider node that stores the group. It counts the compressed data that the kept points need.\n" +
 			"At the quota, replication of the group pauses, and hosts continue while the gateway's disk has space. Replication\n" +
 			"resumes when you raise the quota or retention frees space. A quota never deletes a point. BYTES takes units, such as\n" +
 			"500G.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Quota, error) {
+			args, err := lookup.GroupAndValue(c, d, args, isQuota)
+			if err != nil {
+				return api.Quota{}, err
+			}
+
 			lookup.WarnOfLockedNamesakes(c, d, args[0], args[0])
 			if len(args) == 1 {
 				if !r.JSON {
@@ -104,6 +112,16 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 			}
 		}),
 	}
+}
+
+func isDays(text string) bool {
+	_, err := cli.ParseDays(text)
+	return err == nil
+}
+
+func isQuota(text string) bool {
+	_, err := cli.ParseSize(text)
+	return err == nil || text == "none"
 }
 
 // formerVolume is a volume that a group no longer has, and whose recovery points still take space.

@@ -1,9 +1,11 @@
 package operate
 
 import (
+	"context"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -85,38 +87,43 @@ func EventsCommand() *cobra.Command {
 		Short: "Print events as they happen, until interrupted",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			d, err := r.Connect()
-			if err != nil {
-				return err
-			}
-			defer d.Close()
-
-			if group != "" {
-				g, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
-				if err != nil {
-					return err
-				}
-				group = g.Name
-			}
-
-			var printErr error
-			err = d.Events(c.Context(), func(e api.Event) {
-				if group != "" && e.Group != group {
-					return
-				}
-				printErr = output.Print(c, r.JSON, e, func(p *output.Printer) {
-					p.Line("%s %s %s: %s", output.Time(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
+			var printing sync.Mutex
+			return r.DoAtEach(c, func(d *client.Client) error {
+				return followEvents(c.Context(), d, group, func(e api.Event) error {
+					printing.Lock()
+					defer printing.Unlock()
+					return output.Print(c, r.JSON, e, func(p *output.Printer) {
+						p.Line("%s %s %s: %s", output.Time(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
+					})
 				})
-			}, nil)
-
-			if c.Context().Err() != nil {
-				return printErr
-			}
-			return err
+			})
 		},
 	}
 
 	r.AddFlags(c)
 	c.Flags().StringVar(&group, "group", "", "show only the events of this `GROUP`")
 	return c
+}
+
+// followEvents prints the events of a daemon, or only those of a group, until ctx ends.
+func followEvents(ctx context.Context, d *client.Client, group string, show func(api.Event) error) error {
+	if group != "" {
+		g, err := client.Do(ctx, d, calls.GetGroup, calls.OfGroup{Group: group})
+		if err != nil {
+			return err
+		}
+		group = g.Name
+	}
+
+	var printErr error
+	err := d.Events(ctx, func(e api.Event) {
+		if group == "" || e.Group == group {
+			printErr = show(e)
+		}
+	}, nil)
+
+	if ctx.Err() != nil {
+		return printErr
+	}
+	return err
 }

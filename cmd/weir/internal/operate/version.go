@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"fmt"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -8,6 +9,11 @@ import (
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
+
+// VersionLine returns the text of weir version and weir --version.
+func VersionLine() string {
+	return fmt.Sprintf("weir %s (%s, %s/%s)", appliance.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
 
 // VersionCommand returns weir version.
 func VersionCommand() *cobra.Command {
@@ -25,7 +31,7 @@ func VersionCommand() *cobra.Command {
 				Arch    string `json:"arch"`
 			}{appliance.Version(), appliance.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
 			return output.Print(c, asJSON, v, func(p *output.Printer) {
-				p.Line("weir %s (%s, %s/%s)", v.Version, v.Go, v.OS, v.Arch)
+				p.Line("%s", VersionLine())
 			})
 		},
 	}

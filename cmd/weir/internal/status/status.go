@@ -32,30 +32,52 @@ func Command() *cobra.Command {
 			"it requires (see weir group standby). Gateways and provider nodes apply the same rules.",
 		Example: "  weir status\n  weir status --check",
 		Args:    cobra.NoArgs,
-		RunE: func(c *cobra.Command, args []string) error {
-			var health api.Health
-			width, height, fits := cli.TerminalSize(c.OutOrStdout())
-			err := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Status, error) {
-				s, err := d.Status(c.Context())
-				health = s.Health
-				return s, err
-			}, func(p *output.Printer, s api.Status) {
-				if fits {
-					showStatusWithin(p, s, width, height-1)
-				} else {
-					showStatus(p, s)
-				}
-			})(c, args)
-			if err == nil && check && health.State != api.HealthOK {
-				err = fmt.Errorf("%w: %s", exit.ErrUnhealthy, strings.TrimSuffix(health.State+": "+health.Reason, ": "))
-			}
-			return err
-		},
+		RunE:    func(c *cobra.Command, _ []string) error { return run(c, r, check) },
 	}
 
 	r.AddFlags(c)
 	c.Flags().BoolVar(&check, "check", false, "exit with 9 unless the state is ok")
 	return c
+}
+
+// run prints the status of the daemon, and a summary for each other service of this computer.
+func run(c *cobra.Command, r *cli.Remote, check bool) error {
+	var st api.Status
+	err := r.Do(func(d *client.Client) (err error) {
+		st, err = d.Status(c.Context())
+		return err
+	})
+
+	others := askOthers(c, r)
+	if err != nil {
+		if !r.JSON {
+			_ = output.Text(c.OutOrStdout(), others.show) // the daemon's error matters more
+		}
+		return err
+	}
+
+	width, height, fits := cli.TerminalSize(c.OutOrStdout())
+	err = r.Print(c, st, func(p *output.Printer) {
+		if fits {
+			showStatusWithin(p, st, width, height-1-len(others.lines))
+		} else {
+			showStatus(p, st)
+		}
+		others.show(p)
+	})
+
+	if err != nil || !check {
+		return err
+	}
+	return cmp.Or(checkHealth("", st.Health), others.unhealthy)
+}
+
+// checkHealth returns exit.ErrUnhealthy unless the state is ok. prefix says whose state it is.
+func checkHealth(prefix string, health api.Health) error {
+	if health.State == api.HealthOK {
+		return nil
+	}
+	return fmt.Errorf("%w: %s%s", exit.ErrUnhealthy, prefix, strings.TrimSuffix(health.State+": "+health.Reason, ": "))
 }
 
 func showStatus(p *output.Printer, s api.Status) {

@@ -1,0 +1,302 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+)
+
+func (in *invocation) node() Service       { return in.services[0] }
+func (in *invocation) gateways() []Service { return in.services[1:] }
+
+// source returns the gateway of the host's own VMs, or else its only gateway.
+func (in *invocation) source() Service { return in.services[1] }
+
+// hasBothRoles reports whether the computer is both a source host and a standby host.
+func (in *invocation) hasBothRoles() bool { return in.source().Name == sourceName }
+
+// choose returns the service that answers the command. A service that is down is never replaced by
+// another, at which the same name may stand for another object.
+func (in *invocation) choose() (Service, error) {
+	// Some flags and arguments change the target.
+	switch path := pathOf(in.command); {
+	case path == "failback":
+		return in.chooseForFailback(), nil
+	case path == "migrate cutover" && in.given("plan"):
+		return in.chooseForPlan()
+	case path == "migrate domain" && in.given("failover", "clone"):
+		return in.node(), nil
+	case path == "migrate domain", path == "migrate status":
+		if yes, _ := in.answers(in.node(), in.knowsMigration); yes {
+			return in.node(), nil
+		}
+	case path == "group restore" && in.given("from") && in.hasBothRoles():
+		return in.chooseForRestore()
+	case path == "volume attach" && in.given("device") && in.given("nbd"):
+		return in.node(), nil // no daemon is called
+	case path == "volume attach" && strings.Contains(in.subject.name, "@"):
+		return in.chooseForExport()
+	case path == "group machine" && in.given("from"),
+		path == "explain" && in.given("top", "details", "range", "file", "json"),
+		path == "job start" && !slices.Contains([]string{"scrub", "verify-disk", "fill"}, in.args[0]):
+		in.target = theGateway
+	case path == "snapshot name":
+		if named, _ := in.answers(in.node(), in.isSnapshot); named || in.given("expire") {
+			in.target = theGateway // a node only names a point that has no name
+		}
+	}
+
+	switch in.target {
+	case nodeFirst, eachCluster:
+		return in.chooseNodeFirst(), nil
+	case theGateway, eachGateway:
+		return in.chooseGateway()
+	case theServer:
+		return in.chooseServer()
+	case sourceFirst:
+		return in.chooseSourceFirst(), nil
+	case theSource:
+		return in.source(), nil
+	case theNodeUnlessChosen:
+		in.noteOthers("has its own settings and files", in.gateways())
+	case theNode:
+		in.noteDirection()
+	}
+	return in.node(), nil
+}
+
+// noteOthers says that the command goes to the node, and how to reach each of others instead.
+func (in *invocation) noteOthers(reason string, others []Service) {
+	for _, s := range others {
+		in.remote.Warn(in.command, fmt.Sprintf("note: this command goes to the provider node, but %s %s; for that, add --service %s",
+			s.Title, reason, s.Name))
+	}
+}
+
+// noteDirection says which of its two clusters a command concerns on a host that has both roles.
+func (in *invocation) noteDirection() {
+	if in.hasBothRoles() {
+		in.remote.Warn(in.command, "note: this command concerns the other site's machines")
+	}
+}
+
+// holders returns the services among candidates that are known to answer yes.
+func (in *invocation) holders(candidates []Service, q question) (found []Service) {
+	for _, s := range candidates {
+		if yes, _ := in.answers(s, q); yes {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+func (in *invocation) chooseNodeFirst() Service {
+	if in.subject.name == "" {
+		in.noteDirection()
+		return in.node()
+	}
+
+	// The node and the gateway of one cluster have the same volumes, groups, disks and pins.
+	others := in.holders(in.gateways(), in.subject.exists)
+	ofCluster := slices.Contains([]string{volumeWord, "DISK", "PIN"}, in.subject.word)
+	if yes, err := in.answers(in.node(), in.subject.exists); yes || err != nil || len(others) == 0 {
+		if ofCluster {
+			others = slices.DeleteFunc(others, func(s Service) bool { return s.Name != sourceName })
+		}
+		in.noteOthers("has "+in.subject.name, others)
+		return in.node()
+	}
+
+	if !ofCluster {
+		in.remote.Warn(in.command, fmt.Sprintf("note: this command goes to %s, which has %s", others[0].Title, in.subject.name))
+	}
+	in.noteNamesakes(others[1:])
+	return others[0]
+}
+
+// noteNamesakes names the services that were not chosen, but also have the subject.
+func (in *invocation) noteNamesakes(others []Service) {
+	for _, s := range others {
+		in.remote.Warn(in.command, fmt.Sprintf("note: %s also has %s; for that, add --service %s", s.Title, in.subject.name, s.Name))
+	}
+}
+
+func (in *invocation) chooseGateway() (Service, error) {
+	var found, unknown []Service
+	for _, s := range in.gateways() {
+		switch yes, err := in.answers(s, in.subject.exists); {
+		case yes:
+			found = append(found, s)
+		case err != nil:
+			unknown = append(unknown, s)
+		}
+	}
+
+	switch {
+	case len(found) > 1:
+		return Service{}, in.ambiguous("both gateways of this computer could be meant", found)
+	case len(found) == 1 && len(unknown) > 0:
+		return Service{}, in.ambiguous(unknown[0].Title+" does not answer, and could be meant", append(found, unknown...))
+	case len(found) == 1:
+		return found[0], nil
+	case len(unknown) > 0:
+		return unknown[0], nil // the command reports why it does not answer
+	}
+
+	// The node's refusal names the gateway of a volume on another computer. A check of all volumes
+	// must not succeed only because this gateway has none.
+	checksAll := in.subject.name == "" && slices.Contains([]string{"verify", "wait"}, in.command.Name())
+	if elsewhere, _ := in.answers(in.node(), in.subject.exists); elsewhere && !in.given("from") {
+		if in.subject.name != "" || checksAll {
+			return in.node(), nil
+		}
+	}
+	return in.source(), nil
+}
+
+// ambiguous returns the error for a command line that has a meaning at several services.
+func (in *invocation) ambiguous(reason string, choices []Service) error {
+	var steps []string
+	for _, s := range choices {
+		steps = append(steps, api.Step("for "+s.Title+", run", in.at(s)))
+	}
+	return api.WithAdvice(fmt.Errorf("%w: %s, so nothing was changed", api.ErrInvalid, reason), steps...)
+}
+
+func (in *invocation) chooseServer() (Service, error) {
+	if in.command.Name() == "attach" { // a node serves only VOLUME@CLONE and VOLUME@POINT
+		return in.chooseGateway()
+	}
+	if cloned, err := in.answers(in.node(), in.subject.isCloned); cloned || err != nil {
+		in.noteOthers("has "+in.subject.name, in.holders(in.gateways(), in.subject.exists))
+		return in.node(), nil
+	}
+	return in.chooseGateway()
+}
+
+// chooseForExport returns the service that serves VOLUME@CLONE or VOLUME@POINT.
+func (in *invocation) chooseForExport() (Service, error) {
+	if found := in.holders(in.services, in.subject.isCloned); len(found) > 0 {
+		in.noteNamesakes(found[1:])
+		return found[0], nil
+	}
+	if in.given("device") { // a node serves the recovery points of all its volumes
+		return in.chooseNodeFirst(), nil
+	}
+	return in.chooseGateway()
+}
+
+func (in *invocation) chooseSourceFirst() Service {
+	if in.subject.name == "" || len(in.gateways()) == 1 {
+		return in.source()
+	}
+
+	others := in.holders(in.gateways()[1:], in.subject.exists)
+	if len(others) == 0 {
+		return in.source()
+	}
+
+	if yes, err := in.answers(in.source(), in.subject.existsOrIsMachine); yes || err != nil {
+		in.noteNamesakes(others)
+		return in.source()
+	}
+	return others[0]
+}
+
+// homeFlags are the flags of weir failback that only a gateway uses.
+var homeFlags = []string{"yes", "dry-run", "dir", "libvirt", "release", "undo", "lost"}
+
+func (in *invocation) chooseForFailback() Service {
+	if !in.hasBothRoles() {
+		return in.node()
+	}
+
+	// Without its cluster, the gateway can authorize no failback.
+	if awaits, _ := in.answers(in.source(), awaitsMachines); awaits || in.given(homeFlags...) {
+		return in.source()
+	}
+	in.noteDirection()
+	return in.node()
+}
+
+// awaitsMachines asks whether a gateway has a part in an unfinished failback.
+func awaitsMachines(ctx context.Context, d *client.Client) (bool, error) {
+	runs, err := client.Do(ctx, d, calls.ListFailbackRuns, calls.None{})
+	return slices.ContainsFunc(runs.Items, func(r api.FailbackRun) bool { return r.Ended.IsZero() }), err
+}
+
+// chooseForPlan returns the service for a planned move. A gateway cannot list the plans of its
+// cluster, so on a host with both roles, a plan of the node may have a namesake at the other site.
+func (in *invocation) chooseForPlan() (Service, error) {
+	if !in.hasBothRoles() {
+		return in.node(), nil
+	}
+
+	hasPlan, err := in.answers(in.node(), func(ctx context.Context, d *client.Client) (bool, error) {
+		_, err := client.Do(ctx, d, calls.GetPlan, calls.OfPlan{Plan: in.flag("plan")})
+		if errors.Is(err, api.ErrNotFound) {
+			return false, nil
+		}
+		return err == nil, err
+	})
+	if !hasPlan && err == nil {
+		return in.source(), nil
+	}
+
+	return Service{}, api.WithAdvice(
+		fmt.Errorf("%w: this computer is both a source host and a standby host, so machines can move in either direction", api.ErrInvalid),
+		api.Step("to move the other site's machines here, run", in.at(in.node())),
+		api.Step("to move this host's machines away, run", in.at(in.source())))
+}
+
+// chooseForRestore returns the gateway in whose cluster the group of --from is.
+func (in *invocation) chooseForRestore() (Service, error) {
+	from := in.flag("from")
+	_, name := lookup.SplitVolume(from)
+
+	isOurs, err := in.answers(in.source(), subject{volumeWord, name}.exists)
+	isTheirs, nodeErr := in.answers(in.node(), subject{volumeWord, from}.exists)
+	switch {
+	case err != nil, nodeErr != nil, isOurs && isTheirs:
+		return Service{}, in.ambiguous("both gateways of this computer could be meant", in.gateways())
+	case isTheirs:
+		return in.services[len(in.services)-1], nil
+	}
+	return in.source(), nil
+}
+
+// knowsMigration asks whether a node describes the group's migration, as it does after the cutover.
+func (in *invocation) knowsMigration(ctx context.Context, d *client.Client) (bool, error) {
+	st, err := d.Status(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	groups := st.Groups
+	if in.subject.name != "" {
+		groups = lookup.GroupsNamed(st, in.subject.name)
+	}
+	if len(groups) != 1 {
+		return false, nil
+	}
+
+	_, err = d.Migration(ctx, groups[0].ID)
+	return err == nil, err
+}
+
+// isSnapshot asks whether the recovery point of the subject already has a name.
+func (in *invocation) isSnapshot(ctx context.Context, d *client.Client) (bool, error) {
+	at, err := lookup.Point(ctx, d, in.subject.name)
+	if err != nil {
+		return false, err
+	}
+	point, err := d.Snapshot(ctx, at.Group, at.Point)
+	return point.Name != "", err
+}

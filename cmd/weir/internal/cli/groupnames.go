@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// groupWords are the words of usage lines and flag descriptions that stand for existing groups.
+var groupWords = []string{"GROUP", "GROUPS", "GATEWAY/GROUP"}
+
+// groupDestroyers delete a group or its recovery points. They take the name of a volume only if the
+// group has no other volume.
+var groupDestroyers = []string{"group delete", "snapshot thin"}
+
+// resolveGroups replaces the name of a volume by that of its group, wherever the command line takes
+// a group.
+func (in *invocation) resolveGroups() (err error) {
+	c := in.command
+	path := pathOf(c)
+
+	// These commands create the group if there is none with the name.
+	if (path == "group restore" && in.given("from")) || (path == "volume create" && in.given("protect")) {
+		return nil
+	}
+
+	// A failover resolves more kinds of names, and a purge also takes groups that the status lacks.
+	resolvesItself := path == "failover" || path == "group purge"
+	for i, arg := range in.args {
+		word := argumentWord(c, i)
+		isGroup := slices.Contains(groupWords, word) || path == "snapshot thin" || (word == "OF" && in.args[0] == "cutover")
+		if !isGroup || resolvesItself {
+			continue
+		}
+		if in.args[i], err = in.resolveGroup(arg); err != nil {
+			return err
+		}
+	}
+
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if word, _ := pflag.UnquoteUsage(f); slices.Contains(groupWords, word) {
+			err = errors.Join(err, in.resolveFlag(f, word == "GROUPS"))
+		}
+	})
+	return err
+}
+
+// resolveFlag resolves the value of a flag, which may be repeated, or a list with commas.
+func (in *invocation) resolveFlag(f *pflag.Flag, hasCommas bool) error {
+	names := []string{f.Value.String()}
+	repeated, isRepeated := f.Value.(pflag.SliceValue)
+	if isRepeated {
+		names = repeated.GetSlice()
+	} else if hasCommas {
+		names = strings.Split(names[0], ",")
+	}
+
+	var groups []string
+	for _, name := range names {
+		group, err := in.resolveGroup(name)
+		if err != nil {
+			return err
+		}
+		if group == name || !slices.Contains(groups, group) { // two volumes may have the same group
+			groups = append(groups, group)
+		}
+	}
+
+	if isRepeated {
+		return repeated.Replace(groups)
+	}
+	return f.Value.Set(strings.Join(groups, ","))
+}
+
+// resolveGroup returns the group of the volume with a name, and any other name unchanged.
+func (in *invocation) resolveGroup(name string) (string, error) {
+	var found lookup.VolumeGroup
+	err := in.remote.Do(func(d *client.Client) (err error) {
+		found, err = lookup.GroupOfVolumeName(in.command.Context(), d, name)
+		return err
+	})
+	switch {
+	case errors.Is(err, api.ErrConflict):
+		return "", err
+	case found.Name == "": // the command's own request reports any other failure
+		return name, nil
+	case slices.Contains(groupDestroyers, pathOf(in.command)):
+		return found.Name, found.CheckAlone(in.command)
+	}
+
+	if len(found.Volumes) > 1 && !in.given("watch") {
+		note := fmt.Sprintf("note: %s stands for its whole group %s, with the volumes %s", name, found.Title, api.ShortList(found.Volumes, 8))
+		in.remote.Warn(in.command, output.Escape(note, ""))
+	}
+	return found.Name, nil
+}
