@@ -88,3 +88,36 @@ func TestCancelledJob(t *testing.T) {
 		t.Errorf("%+v, %v", j, err)
 	}
 }
+
+// Waiting jobs keep out further jobs, but not an admin's failover or revert.
+func TestRecoveryJobsPassTheLimit(t *testing.T) {
+	f := newFake()
+	f.block = make(chan struct{})
+	_, h := start(t, f, true)
+	c, ctx := connect(t, h, testToken), t.Context()
+	if _, err := c.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+
+	startJob := func(path, body string) int {
+		resp, _ := call(t, h, http.MethodPost, path, body, "Prefer", "respond-async")
+		return resp.StatusCode
+	}
+
+	status := http.StatusAccepted
+	for i := 0; i < 100 && status == http.StatusAccepted; i++ {
+		status = startJob("/volumes/v/wait", "")
+	}
+	if status != http.StatusTooManyRequests {
+		t.Fatalf("the waiting jobs have no limit: status %d", status)
+	}
+
+	for path, body := range map[string]string{
+		"/failovers":          `{"group":"gw1/main"}`,
+		"/groups/main/revert": `{"volume":"v","point":"1"}`,
+	} {
+		if status := startJob(path, body); status != http.StatusAccepted {
+			t.Errorf("%s: status %d", path, status)
+		}
+	}
+}

@@ -134,10 +134,10 @@ func (s servers) StartProtection(ctx context.Context, machine string, in api.Pro
 	switch protector := auth.From(ctx).Role == auth.Protector; {
 	case protector && (fresh || in.Kind != api.SourceServer):
 		return api.Protection{}, api.WithAdvice(fmt.Errorf("%w: the token of server %s cannot start a new protection", api.ErrForbidden, machine),
-			api.Step("to get a new command, run this at the gateway", "weir protect enroll "+shell.Word(machine)))
+			api.Step("to get a new command, run on the gateway", "weir protect enroll "+shell.Word(machine)))
 	case protector && in.Every > p.Every:
 		return api.Protection{}, api.WithAdvice(fmt.Errorf("%w: the token of server %s cannot lengthen its interval of %s", api.ErrForbidden, machine, api.Age(p.Every)),
-			api.Step("to get a new command, run this at the gateway", fmt.Sprintf("weir protect enroll %s --every %gs", shell.Word(machine), in.Every)))
+			api.Step("to get a new command, run on the gateway", fmt.Sprintf("weir protect enroll %s --every %gs", shell.Word(machine), in.Every)))
 	case fresh: // a token from an earlier protection must not be valid for this one, which may be that of another machine
 		if err := s.gate.DeleteProtectorToken(machine); err != nil {
 			return api.Protection{}, err

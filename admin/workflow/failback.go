@@ -204,7 +204,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 			"this gateway now replicates from it; repeat the command with the address of %s", f.Holder)
 	case fb.source == nil:
 		fb.reportText(api.Steps(
-			api.Step(fmt.Sprintf("up to date with gateway %s; when the machine may stop, run there", f.Holder),
+			api.Step(fmt.Sprintf("up to date with gateway %s; when the machine may stop, run on %[1]s", f.Holder),
 				"weir migrate start"+api.GroupArgument(fb.before.group)+" --handover"),
 			api.Step("then run", "weir migrate cutover"+api.GroupArgument(fb.before.group))))
 	case fb.handoverBegan.IsZero() && f.Rounds > 0:
@@ -240,7 +240,7 @@ func checkSource(ctx context.Context, source Source, group string) error {
 		}
 	}
 	return api.WithAdvice(fmt.Errorf("%w: gateway %s does not have group %s", api.ErrConflict, st.Node, group),
-		api.Step("give --from the gateway that serves the group now; to see which one that is, run this on a provider node", "weir status"))
+		api.Step("give --from the gateway that serves the group now; to see which one that is, run on a provider node", "weir status"))
 }
 
 // handOver cuts over the group with this UUID without a destination, so that another gateway can

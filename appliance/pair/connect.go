@@ -176,7 +176,7 @@ func (s acceptor) recordPartner(p partner) (Gateway, *link.Refusal) {
 	if !s.turn.isStarted() || s.state.Record.State != vote.Alone || s.session != nil || s.state.Invitation.secretFor(p.ID) == "" {
 		return nil, &link.Refusal{
 			Reason: "the gateway that created the token is starting, has a partner again, or is no longer the primary",
-			Advice: api.Step("to see its state, run there", "weir pair status"),
+			Advice: api.Step("to see its state, run on that gateway", "weir pair status"),
 		}
 	}
 

@@ -177,7 +177,7 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 		h.Action = api.Step("start its gateway, or repair the link; it then catches up by itself. If it is lost, create a token for another one", "weir pair init")
 		if partner := seen.view.Partner; partner != nil {
 			h.Reason = fmt.Sprintf("the secondary %s is online but does not catch up, so new writes are on one gateway only", other.Name)
-			h.Action = api.Step("to see why, run there", "weir pair status")
+			h.Action = api.Step("to see why, run on "+other.Name, "weir pair status")
 		}
 	default:
 		h.Reason, h.Action = seen.view.Reason, seen.view.Advice

@@ -52,3 +52,20 @@ func TestUnlistedCommands(t *testing.T) {
 		}
 	}
 }
+
+// The ten commands of a volume's life come before everything but the first line.
+func TestHelpStartsWithAVolumesLife(t *testing.T) {
+	help, _, _ := weir(t.Context(), "--help")
+	for _, line := range strings.Split(help, "\n")[3:13] {
+		if !strings.HasPrefix(line, "  weir ") {
+			t.Errorf("%q is not one of the ten commands:\n%s", line, help)
+		}
+	}
+}
+
+func TestVersionFlag(t *testing.T) {
+	want, _, _ := weir(t.Context(), "version")
+	if got, _, code := weir(t.Context(), "--version"); got != want || code != 0 {
+		t.Errorf("exit code %d and %q, want %q", code, got, want)
+	}
+}

@@ -18,7 +18,7 @@ func TestSitesProtectEachOther(t *testing.T) {
 	a.expectPorts("*:3260", "*:8478", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
 
 	a.run(regexp.MustCompile(`weir user add .*`).FindString(last)+" <<<'a long password'", "admin is admin")
-	token := regexp.MustCompile(`weir_\S+`).FindString(a.run("weir token create laptop --role viewer --data /var/lib/weir/source"))
+	token := regexp.MustCompile(`weir_\S+`).FindString(a.run("weir token create laptop --role viewer --service source"))
 	fingerprint := regexp.MustCompile(`fingerprint: (\S+)`).FindStringSubmatch(last)[1]
 	b.run("WEIR_TOKEN="+token+" weir status --admin https://10.2.0.2:8478 --fingerprint "+fingerprint, "weir p1 (gateway)")
 
@@ -41,7 +41,7 @@ func TestSitesProtectEachOther(t *testing.T) {
 	a.await("weir protect list | grep ready")
 	b.run("weir recovery new site --set")
 	b.fails("weir migrate cutover --plan site", "either direction")
-	b.run("weir migrate cutover --plan site --data /var/lib/weir/provider; virsh domstate p1-vm", "shut off")
+	b.run("weir migrate cutover --plan site --service provider; virsh domstate p1-vm", "shut off")
 	b.run("weir protect vm --all", "a recovery plan has defined it")
 	b.run("weir failback --plan site")
 	a.fails("weir failback --plan site", "add --yes")

@@ -209,7 +209,7 @@ func TestPlanServes(t *testing.T) {
 	s.write(s.gw1, "ds", 2)
 	s.loseHome()
 
-	s.refused(s.p1, "restore site --at 14:00", "run on gateway gw1", "weir restore main --at 14:00")
+	s.refused(s.p1, "restore site --at 14:00", "run on gw1", "weir restore main --at 14:00")
 	s.has(s.weir(s.p1, "failover gw1 --dry-run"), "weir failover --plan site")
 	s.has(s.weir(s.p1, "failover site --dry-run"), "Gateway gw2 serves its volumes")
 	s.has(s.weir(s.p1, "failover site --drilled"), "passed", "--login", "weir failback --plan site")

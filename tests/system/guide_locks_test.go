@@ -86,7 +86,7 @@ func TestGuideLocks(t *testing.T) {
 	s.setClocks(100 * 24 * time.Hour)
 	s.write(2)
 	r.Aside("gw$ weir group lock main none --shorten", 8,
-		"weir: not allowed: a gateway cannot change the lock of its group (run the command at a provider node)")
+		"weir: not allowed: a gateway cannot change the lock of its group (run the command on a provider node)")
 	r.Fails("snapshot delete", 5)
 	s.weir("snapshot", "retention", "web", "--keep-last", "1")
 	s.weir("volume", "delete", "web", "--yes")

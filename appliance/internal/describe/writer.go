@@ -47,7 +47,7 @@ func HalfWrittenAction(m *rpc.MachineRecord) string {
 	for _, disk := range m.GetWriter().GetOnly() {
 		words = append(words, "--only", disk)
 	}
-	return api.Step("to make the disks whole, run at gateway "+Writer(m)+" or, if that host is lost, at another gateway of its site", shell.Join(words...))
+	return api.Step("another gateway of the site can stand in if the host is lost; to make the disks whole, run on "+Writer(m), shell.Join(words...))
 }
 
 // GatewayIsDown reports whether the cluster knows that a gateway has stopped or is unreachable.

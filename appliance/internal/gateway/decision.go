@@ -358,7 +358,7 @@ func (gw *Gateway) inspectDisks(disks map[string]string, g *group.Group, trusted
 	switch {
 	case errors.Is(err, intercept.ErrInUse):
 		return nil, api.WithAdvice(fmt.Errorf("%w: %w", api.ErrConflict, err),
-			api.Step("shut down whatever uses it; if that is the clone of an instant cutover, run at its node", "weir clone delete CLONE"))
+			api.Step("shut down whatever uses it; if that is the clone of an instant cutover, run on the node that serves it", "weir clone delete CLONE"))
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}

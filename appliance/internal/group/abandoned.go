@@ -32,10 +32,10 @@ func (s *Set) FindAbandoned(ctx context.Context, name string) (*rpc.GroupStatus,
 	case m.GetKind() != api.SourceVM || m.GetIdentity() == "":
 		return nil, missing
 	case describe.Away(g):
-		return nil, api.Advise(missing, "%s", api.Step("the machine has moved to the standby site; to see where it runs, run at a provider node", "weir machine show "+shell.Word(name)))
+		return nil, api.Advise(missing, "%s", api.Step("the machine has moved to the standby site; to see where it runs, run on a provider node", "weir machine show "+shell.Word(name)))
 	case holder != s.Proc.CertName && !describe.GatewayIsDown(st, holder) && m.SightingBy(holder).GetState() == rpc.SightingProtected:
 		return nil, api.Advise(missing, "%s", api.Step("gateway "+holder+" still protects the machine, so run the command there. If that host has just failed, "+
-			"try again in a minute. To restore the machine on this host instead, first shut its VM down and run at that gateway", "weir protect stop "+shell.Word(g.GetName())))
+			"try again in a minute. To restore the machine on this host instead, first shut its VM down, and run on "+holder, "weir protect stop "+shell.Word(g.GetName())))
 	}
 
 	return g, nil

@@ -203,7 +203,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
 			if g.Protector() == nil {
 				scope := api.FailbackScope{Machine: describe.GroupName(seen)}
-				action = api.Steps(api.Step("to bring it back with all of its writes, run at a provider node and then here", scope.Command()), action)
+				action = api.Steps(api.Step("to bring it back with all of its writes, run on a provider node and then here", scope.Command()), action)
 			}
 		}
 	}
@@ -244,7 +244,7 @@ func (g *Group) divergenceAdvice(err error) string {
 		return api.Steps(api.Step("to finish its cutover, if that was interrupted", "weir migrate cutover"+quoted),
 			api.Step("to bring its machines back with what they have written since", "weir group restore"+quoted+" --disk VOLUME=PATH"),
 			api.Step("to return to the state at the cutover, and discard those writes", "weir group takeover"+quoted),
-			api.Step("if another gateway has the group, run this on a provider node", api.FailbackScope{Machine: g.fullName()}.Command()))
+			api.Step("if another gateway has the group, run on a provider node", api.FailbackScope{Machine: g.fullName()}.Command()))
 	case errors.Is(err, rpc.ErrForeign):
 		return api.Step("start the gateway with the --providers of its own cluster; or, to move it to this cluster", "weir group overwrite"+quoted)
 	case errors.Is(err, rpc.ErrOtherGroup):

@@ -19,7 +19,7 @@ var siteWord = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 func (c clusterRights) Sites(ctx context.Context) (api.SiteList, error) {
 	if c.s.proc.Role == api.RoleGateway {
-		return api.SiteList{}, api.Advise(fmt.Errorf("%w: a gateway cannot list or change the sites", api.ErrUnsupported), "run the command at a provider node")
+		return api.SiteList{}, api.Advise(fmt.Errorf("%w: a gateway cannot list or change the sites", api.ErrUnsupported), "run the command on a provider node")
 	}
 
 	st, err := operate(ctx, c.s, cluster.CallTimeout, func(ctx context.Context, cl *rpc.Client) (*rpc.StatusReply, error) {

@@ -58,7 +58,7 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 		return out, err
 	}
 	if s.cluster.LocalNode == nil {
-		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the defaults", api.ErrForbidden), "run the command at a provider node")
+		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the defaults", api.ErrForbidden), "run the command on a provider node")
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)

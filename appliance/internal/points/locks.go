@@ -62,7 +62,7 @@ func (s *Policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 	case err != nil:
 		return api.Lock{}, err
 	case s.cluster.LocalNode == nil:
-		return api.Lock{}, api.Advise(fmt.Errorf("%w: a gateway cannot change the lock of its group", api.ErrForbidden), "run the command at a provider node")
+		return api.Lock{}, api.Advise(fmt.Errorf("%w: a gateway cannot change the lock of its group", api.ErrForbidden), "run the command on a provider node")
 	case in.QuotaBytes < 0:
 		return api.Lock{}, fmt.Errorf("%w: a quota of %d bytes", api.ErrInvalid, in.QuotaBytes)
 	}

@@ -31,7 +31,7 @@ func (s *Policies) SetMinimumRetention(ctx context.Context, in api.MinimumRetent
 		return out, err
 	}
 	if s.cluster.LocalNode == nil {
-		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the minimum retention", api.ErrForbidden), "run the command at a provider node")
+		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the minimum retention", api.ErrForbidden), "run the command on a provider node")
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)

@@ -105,7 +105,7 @@ func (s *Service) requestedGroup(ctx context.Context, groups []*rpc.GroupStatus,
 
 	if g == nil {
 		return nil, api.Advise(fmt.Errorf("%w: the cluster has no machine for VM %s that this gateway may adopt", api.ErrNotFound, in.Name), "%s",
-			api.Step("if the VM has a new UUID, name its machine with --as. To allow the adoption, run at a provider node",
+			api.Step("if the VM has a new UUID, name its machine with --as. To allow the adoption, run on a provider node",
 				"weir group grant GATEWAY/GROUP --to "+shell.Word(s.proc.CertName)))
 	}
 
@@ -117,7 +117,7 @@ func (s *Service) requestedGroup(ctx context.Context, groups []*rpc.GroupStatus,
 	online := g.GetContact().GetState() == string(contact.Online)
 	if holder != s.proc.CertName && online && g.GetMachine().SightingBy(holder).GetState() == rpc.SightingProtected {
 		return nil, api.Advise(fmt.Errorf("%w: gateway %s still protects machine %s on its own host", api.ErrConflict, holder, g.GetName()), "%s",
-			api.Step("if the VM on this host is the right one, first run at that gateway", "weir protect stop "+shell.Word(g.GetName())))
+			api.Step("if the VM on this host is the right one, run on "+holder, "weir protect stop "+shell.Word(g.GetName())))
 	}
 
 	return g, nil

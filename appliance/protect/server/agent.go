@@ -37,7 +37,7 @@ func (s Settings) Validate() error {
 	switch {
 	case s.Machine == "" || s.Gateway == "" || s.Token == "":
 		return api.WithAdvice(fmt.Errorf("%w: the machine's name, --gateway and a token are required", api.ErrInvalid),
-			api.Step("to get the complete command, run this at the gateway", "weir protect enroll NAME"))
+			api.Step("to get the complete command, run on the gateway", "weir protect enroll NAME"))
 	case !strings.HasPrefix(s.Gateway, "https://"):
 		return fmt.Errorf("%w: --gateway %s does not start with https://, and the agent sends disks only over TLS", api.ErrInvalid, s.Gateway)
 	case s.Every < 0 || s.CompareEvery <= 0:
@@ -129,7 +129,7 @@ func advise(err error, machine string) error {
 	switch {
 	case errors.Is(err, api.ErrUnauthorized):
 		return api.WithAdvice(fmt.Errorf("%w: the gateway does not know the token; it may have been revoked or replaced", api.ErrUnauthorized),
-			api.Step("to get a new command, run this at the gateway", "weir protect enroll "+shell.Word(machine)))
+			api.Step("to get a new command, run on the gateway", "weir protect enroll "+shell.Word(machine)))
 	case errors.Is(err, api.ErrUnavailable) && !errors.As(err, new(*api.Problem)):
 		return api.Advise(err, "nothing was installed; check that this server can reach the gateway's admin port, and that --fingerprint is the gateway's")
 	}

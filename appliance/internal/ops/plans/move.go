@@ -114,7 +114,7 @@ func (s *Service) checkMove(p *plan, d moveDraft) error {
 		return api.Advise(busy(other), "%s", api.Steps("wait for it, and repeat the command", stopAdvice(other)))
 	}
 	if d.Node != s.node() {
-		return api.Advise(fmt.Errorf("%w: move %s of plan %s belongs to node %s", api.ErrConflict, d.ID, d.Plan, d.Node), "run the command on that node")
+		return api.Advise(fmt.Errorf("%w: move %s of plan %s belongs to node %s", api.ErrConflict, d.ID, d.Plan, d.Node), "run the command on %s", d.Node)
 	}
 	if len(d.Machines) == 0 {
 		return api.Advise(fmt.Errorf("%w: none of these machines of plan %s is at its home site", api.ErrConflict, d.Plan), "%s", api.Step("to see where they run", "weir machine list"))

@@ -159,7 +159,7 @@ func (v *gatewayMove) prepare(ctx context.Context, p *plan, d moveDraft) error {
 		return err
 	} else if problems != "" { // they may name hypervisors and paths
 		return fmt.Errorf("%w: plan %s is not ready; %s", api.ErrConflict, p.name(),
-			api.Step(fmt.Sprintf("to see why, on node %s, run", v.node()), "weir recovery check "+shell.Word(p.name())))
+			api.Step("to see why, run on "+v.node(), "weir recovery check "+shell.Word(p.name())))
 	}
 
 	disks, err := v.cluster.Disks(ctx)

@@ -103,7 +103,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			f.AddProblem(fmt.Sprintf("The definition of %s cannot be read: %v", m.Group, errs[i]), "")
 		case machines[i].Source == api.MachineDetected:
 			f.warn("%s has no stored machine definition, so its hardware is guessed. %s", m.Group,
-				api.Step("To store one, run on its gateway", "weir group machine "+shell.Word(g.GetName())+" --from FILE"))
+				api.Step("To store one, run on "+g.GetGatewayName(), "weir group machine "+shell.Word(g.GetName())+" --from FILE"))
 		}
 
 		if holdsOnlyData(g, machines[i]) {
@@ -257,7 +257,7 @@ func (s *Service) checkAccess(f *findings, group string, g *rpc.GroupStatus) {
 			// that it leaves out.
 			f.warn("The access rules of volume %s of %s keep the hypervisor from writing to its clones, so a drill or a failover to an "+
 				"earlier point would fail. They must also admit the host %s over NBD. %s", v.GetName(), group, host,
-				api.Step("To see them, run on its gateway", "weir volume access show "+shell.Word(v.GetName())))
+				api.Step("To see them, run on "+g.GetGatewayName(), "weir volume access show "+shell.Word(v.GetName())))
 		}
 	}
 }

@@ -71,18 +71,18 @@ func (a absentServer) check(acceptLoss bool) error {
 	case a.originalRuns:
 		return refuse("the original server is running with its outdated disks", "boot it into a rescue system, and repeat the command after 30 seconds")
 	case a.unreadable && !acceptLoss:
-		return refuse("the provider cannot read the newest writes of its copy", api.Step("to see why, run at a provider node", "weir status"), giveUp)
+		return refuse("the provider cannot read the newest writes of its copy", api.Step("to see why, run on a provider node", "weir status"), giveUp)
 	case a.copySent || acceptLoss:
 		return nil
 	case a.protector == "":
 		return refuse("no gateway protects its copy at "+a.place,
-			api.Step("to keep what the copy has written, run this at the gateway of its host", api.Elsewhere{Machine: a.name}.Command()), giveUp)
+			api.Step("to keep what the copy has written, run on the gateway of its host", api.Elsewhere{Machine: a.name}.Command()), giveUp)
 	case a.hostLost:
 		return refuse("gateway "+a.protector+", which protects its copy, is unreachable", "start that gateway, or make sure that the copy is off", giveUp)
 	}
 
 	return refuse("gateway "+a.protector+" has not yet sent the last writes of its copy",
-		api.Step("repeat the command in a moment; to see the progress, run at that gateway", "weir protect show "+shell.Word(a.group)), giveUp)
+		api.Step("repeat the command in a moment; to see the progress, run on "+a.protector, "weir protect show "+shell.Word(a.group)), giveUp)
 }
 
 // checkReturn is the counterpart of checkHere for an absent server.

@@ -88,7 +88,7 @@ func (s *Service) request(ctx context.Context, name string, do func(context.Cont
 
 	if s.Cluster.LocalNode == nil {
 		return api.Advise(fmt.Errorf("%w: a gateway cannot decide when the recovery points of a machine are deleted", api.ErrForbidden),
-			"run the command at a provider node")
+			"run the command on a provider node")
 	}
 
 	st, err := s.Cluster.Refresh(ctx)
@@ -212,7 +212,7 @@ func (m machine) checkIdle(r *rpc.MachineRecord) error {
 		return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, describe.HalfWritten(r)), "%s", describe.HalfWrittenAction(r))
 	case online && m.GetContact().GetPolicy().GetMigrating():
 		return api.Advise(fmt.Errorf("%w: machine %s is being moved", api.ErrConflict, r.GetName()), "%s",
-			api.Step("to cancel that, run on gateway "+m.GetGatewayName(), "weir migrate abort --group "+shell.Word(m.GetName())))
+			api.Step("to cancel that, run on "+m.GetGatewayName(), "weir migrate abort --group "+shell.Word(m.GetName())))
 	}
 
 	return nil

@@ -97,7 +97,7 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 
 	return output.Text(out, func(p *output.Printer) {
 		p.Line("")
-		render.Advice(p, "", api.Steps(api.Step("for the files that cost the most, run at its gateway", shell.Join("weir", "explain", name, "--top", "10")), more))
+		render.Advice(p, "", api.Steps(api.Step("for the files that cost the most, run on its gateway", shell.Join("weir", "explain", name, "--top", "10")), more))
 	})
 }
 

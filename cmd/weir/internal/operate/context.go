@@ -22,7 +22,7 @@ func ContextCommand() *cobra.Command {
 		Short: "Manage saved connections to daemons",
 		Long: "A context holds a daemon's address, its certificate or fingerprint, and the path of your token file. Contexts are stored in\n" +
 			"weir/contexts.yaml in your configuration directory.\n\n" +
-			"A command uses the first of these that is set: --context; --admin or --data; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA;\n" +
+			"A command uses the first of these that is set: --context; --admin, --data or --service; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA;\n" +
 			"the current context; the daemon on this computer.",
 	}
 	c.AddCommand(contextList(), contextUse(), contextAdd(), contextRemove())

@@ -47,7 +47,7 @@ func showInstalled(p *output.Printer, in server.Installed) {
 			"or restart it if it is running:\n  weir protect server --run")
 		return
 	}
-	p.Line("\nThe agent is running as %s. To follow its progress, run this at the gateway:\n  weir protect show %s", in.Unit, shell.Word(in.Machine))
+	p.Line("\nThe agent is running as %s. To follow its progress, run on the gateway:\n  weir protect show %s", in.Unit, shell.Word(in.Machine))
 }
 
 func showRemoved(p *output.Printer, r server.Removed) {

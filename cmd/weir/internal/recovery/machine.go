@@ -99,7 +99,7 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 
 func showNextCommand(p *output.Printer, m api.MachineStatus) {
 	if m.Next != "" {
-		render.Advice(p, "", api.Step("next, run at "+m.NextAt, m.Next))
+		render.Advice(p, "", api.Step("next, run on "+m.NextAt, m.Next))
 	}
 }
 

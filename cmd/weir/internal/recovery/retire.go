@@ -126,6 +126,6 @@ func showCanceledRetirement(p *output.Printer, m api.MachineStatus) {
 	if m.Home.Domain != "" && !m.Away {
 		render.Advice(p, "", api.Steps(
 			api.Step("To protect its VM again, run on "+m.Home.Where(), shell.Join("weir", "protect", "vm", m.Home.Domain, "--adopt")),
-			api.Step("If the VM was deleted, run there instead", shell.Join("weir", "restore", m.Name, "--at", api.LatestPoint))))
+			api.Step("If the VM was deleted, run on "+m.Home.Where(), shell.Join("weir", "restore", m.Name, "--at", api.LatestPoint))))
 	}
 }

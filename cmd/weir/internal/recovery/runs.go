@@ -154,7 +154,7 @@ func showRun(p *output.Printer, run api.Run) {
 	if len(volumes) > 0 {
 		p.Line("")
 		showHostSteps(p, volumes)
-		render.Advice(p, "", api.Step("to come home later, run on node "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
+		render.Advice(p, "", api.Step("to come home later, run on "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
 	}
 }
 
@@ -247,7 +247,7 @@ func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 			}
 
 			return followRun(c, r, d, calls.CutoverPlan, in, time.Time{}, func(run api.Run) string {
-				details := api.Step("for the checks and screenshots, run on node "+run.Node, "weir recovery report "+shell.Word(run.Plan))
+				details := api.Step("for the checks and screenshots, run on "+run.Node, "weir recovery report "+shell.Word(run.Plan))
 				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
 				if run.Result == api.ResultCancelled || slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Point.Digest == "" }) {
 					return api.Step("not all machines were moved. Remove the cause, and repeat the command to move the others", repeat)

@@ -82,7 +82,7 @@ func (r *command) referToGateways(st api.Status, target lookup.Target) error {
 		plan, _ := api.PlanOf(st.Plans, g.ID)
 		if g.ID == target.Group.ID || (plan != "" && plan == target.Plan) {
 			command := shell.Join("weir", "restore", cmp.Or(target.Volume, g.Name), "--at", r.at)
-			steps = append(steps, api.Step("run on gateway "+g.Gateway.Name, command))
+			steps = append(steps, api.Step("to restore it, run on "+g.Gateway.Name, command))
 		}
 	}
 
