@@ -113,8 +113,8 @@ func TestRecoveryJobsPassTheLimit(t *testing.T) {
 	}
 
 	for path, body := range map[string]string{
-		"/failovers":          `{"group":"gw1/main"}`,
-		"/groups/main/revert": `{"volume":"v","point":"1"}`,
+		"/failovers?group=gw1/main": "",
+		"/groups/main/revert":       `{"volume":"v","point":"1"}`,
 	} {
 		if status := startJob(path, body); status != http.StatusAccepted {
 			t.Errorf("%s: status %d", path, status)

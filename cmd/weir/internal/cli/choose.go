@@ -75,15 +75,14 @@ func (in *invocation) choose() (Service, error) {
 // noteOthers says that the command goes to the node, and how to reach each of others instead.
 func (in *invocation) noteOthers(reason string, others []Service) {
 	for _, s := range others {
-		in.remote.Warn(in.command, fmt.Sprintf("note: this command goes to the provider node, but %s %s; for that, add --service %s",
-			s.Title, reason, s.Name))
+		in.note("this command goes to the provider node, but %s %s; for that, add --service %s", s.Title, reason, s.Name)
 	}
 }
 
 // noteDirection says which of its two clusters a command concerns on a host that has both roles.
 func (in *invocation) noteDirection() {
 	if in.hasBothRoles() {
-		in.remote.Warn(in.command, "note: this command concerns the other site's machines")
+		in.note("this command concerns the other site's machines")
 	}
 }
 
@@ -115,7 +114,7 @@ func (in *invocation) chooseNodeFirst() Service {
 	}
 
 	if !ofCluster {
-		in.remote.Warn(in.command, fmt.Sprintf("note: this command goes to %s, which has %s", others[0].Title, in.subject.name))
+		in.note("this command goes to %s, which has %s", others[0].Title, in.subject.name)
 	}
 	in.noteNamesakes(others[1:])
 	return others[0]
@@ -124,7 +123,7 @@ func (in *invocation) chooseNodeFirst() Service {
 // noteNamesakes names the services that were not chosen, but also have the subject.
 func (in *invocation) noteNamesakes(others []Service) {
 	for _, s := range others {
-		in.remote.Warn(in.command, fmt.Sprintf("note: %s also has %s; for that, add --service %s", s.Title, in.subject.name, s.Name))
+		in.note("%s also has %s; for that, add --service %s", s.Title, in.subject.name, s.Name)
 	}
 }
 

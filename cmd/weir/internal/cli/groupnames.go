@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
-	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
 // groupWords are the words of usage lines and flag descriptions that stand for existing groups.
@@ -36,7 +34,8 @@ func (in *invocation) resolveGroups() (err error) {
 	resolvesItself := path == "failover" || path == "group purge"
 	for i, arg := range in.args {
 		word := argumentWord(c, i)
-		isGroup := slices.Contains(groupWords, word) || path == "snapshot thin" || (word == "OF" && in.args[0] == "cutover")
+		ofCutover := word == "OF" && in.args[0] == "cutover"
+		isGroup := slices.Contains(groupWords, word) || path == "snapshot thin" || ofCutover
 		if !isGroup || resolvesItself {
 			continue
 		}
@@ -46,8 +45,8 @@ func (in *invocation) resolveGroups() (err error) {
 	}
 
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if word, _ := pflag.UnquoteUsage(f); slices.Contains(groupWords, word) {
-			err = errors.Join(err, in.resolveFlag(f, word == "GROUPS"))
+		if word, _ := pflag.UnquoteUsage(f); slices.Contains(groupWords, word) && err == nil {
+			err = in.resolveFlag(f, word == "GROUPS")
 		}
 	})
 	return err
@@ -97,8 +96,7 @@ func (in *invocation) resolveGroup(name string) (string, error) {
 	}
 
 	if len(found.Volumes) > 1 && !in.given("watch") {
-		note := fmt.Sprintf("note: %s stands for its whole group %s, with the volumes %s", name, found.Title, api.ShortList(found.Volumes, 8))
-		in.remote.Warn(in.command, output.Escape(note, ""))
+		in.note("%s stands for its whole group %s, with the volumes %s", name, found.Title, api.ShortList(found.Volumes, 8))
 	}
 	return found.Name, nil
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -70,6 +72,11 @@ func (in *invocation) run(body func(*cobra.Command, []string) error) error {
 	return in.referToGateway(body(in.command, in.args))
 }
 
+// note prints a remark to the standard error, except with --json.
+func (in *invocation) note(format string, args ...any) {
+	in.remote.Warn(in.command, output.Escape("note: "+fmt.Sprintf(format, args...), ""))
+}
+
 // given reports whether the command line has one of the flags.
 func (in *invocation) given(flags ...string) bool {
 	return slices.ContainsFunc(flags, in.command.Flags().Changed)
@@ -104,7 +111,7 @@ func (in *invocation) referToGateway(err error) error {
 	}
 
 	refusal := *api.ProblemOf(err)
-	refusal.Action = api.Step("the gateway has this command, so run on "+gateway, shell.Join(words...))
+	refusal.Action = api.Step("to send the command to the gateway, run on "+gateway, shell.Join(words...))
 	return &refusal
 }
 

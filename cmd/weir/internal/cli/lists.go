@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
@@ -62,6 +64,7 @@ func (in *invocation) listed() []Service {
 // error of the first service, and warns of those of the others.
 func (in *invocation) listAtEach(body func(*cobra.Command, []string) error) error {
 	c, r := in.command, in.remote
+	ctx := c.Context()
 	defer func() { r.collect = nil }()
 
 	var sections []*section
@@ -77,10 +80,18 @@ func (in *invocation) listAtEach(body func(*cobra.Command, []string) error) erro
 			return output.Text(&part.text, show)
 		}
 
+		// A service that hangs must not hold back the parts of the others.
+		limited, cancel := context.WithTimeout(ctx, watchCallTimeout)
+		if i > 0 {
+			c.SetContext(limited)
+		}
 		err := r.adviseOnRefusal(body(c, in.args))
+		c.SetContext(ctx)
+		cancel()
+
 		switch {
 		case err == nil:
-		case c.Context().Err() != nil, i == 0 && r.JSON:
+		case ctx.Err() != nil, errors.Is(err, exit.ErrUsage), i == 0 && r.JSON:
 			return err
 		case i == 0:
 			firstErr = err
@@ -92,7 +103,8 @@ func (in *invocation) listAtEach(body func(*cobra.Command, []string) error) erro
 	if r.JSON && len(sections) > 0 {
 		return printMerged(c, sections)
 	}
-	return errors.Join(firstErr, in.printSections(sections, firstErr != nil))
+	printErr := in.printSections(sections, firstErr != nil)
+	return cmp.Or(firstErr, printErr)
 }
 
 // printSections prints the sections that are not empty, or else the first one.
@@ -179,6 +191,10 @@ func encodeJSON(v any) (json.RawMessage, error) {
 // ReportMissing warns that the output lacks the part of a service. With --json, the warning is a
 // problem on the standard error.
 func (r *Remote) ReportMissing(c *cobra.Command, s Service, err error) {
+	if errors.Is(c.Context().Err(), context.Canceled) {
+		return
+	}
+
 	problem := *api.ProblemOf(err)
 	problem.Detail = "the output leaves out " + s.Title + ": " + problem.Detail
 	if r.JSON {
@@ -226,7 +242,7 @@ func (r *Remote) DoAtEach(c *cobra.Command, call func(*client.Client) error) err
 	for i, s := range services {
 		running.Go(func() {
 			errs[i] = s.ask(call)
-			if errs[i] != nil && !errors.Is(errs[i], api.ErrNotFound) && c.Context().Err() == nil {
+			if errs[i] != nil && !errors.Is(errs[i], api.ErrNotFound) {
 				mu.Lock()
 				defer mu.Unlock()
 				r.ReportMissing(c, s, errs[i])

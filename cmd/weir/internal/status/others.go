@@ -30,7 +30,9 @@ func askOthers(c *cobra.Command, r *cli.Remote) (others otherServices) {
 		}
 
 		others.lines = append(others.lines, summary(service, st)...)
-		others.unhealthy = cmp.Or(others.unhealthy, checkHealth(service.Title+": ", st.Health))
+		if others.unhealthy == nil {
+			others.unhealthy = checkHealth(service.Title+": ", st.Health)
+		}
 	}
 	return others
 }
