@@ -22,6 +22,13 @@ const lifeExamples = `  weir setup standby                    # on the standby h
   weir failover gw1 --serve             # on the standby host, if gw1 is lost
   weir failback gw1                     # on the standby host, and then on gw1`
 
+// machineExamples follow a VM from its protection to its return after a failover.
+const machineExamples = `  weir protect vm web --standby /srv/standby
+  weir recovery new shop --set          # from here on, on the standby host
+  weir drill shop
+  weir failover --plan shop
+  weir failback --plan shop`
+
 // groupExamples is the number of examples in the help of a command that only groups other commands.
 const groupExamples = 3
 

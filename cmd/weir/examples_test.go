@@ -44,7 +44,7 @@ func TestExamples(t *testing.T) {
 	}
 
 	walk(newRoot(io.Discard, io.Discard))
-	for line := range strings.SplitSeq(examples, "\n") {
+	for line := range strings.SplitSeq(examples+machineExamples, "\n") {
 		lines[line] = true
 	}
 

@@ -51,6 +51,7 @@ func setHelp(root *cobra.Command) {
 func printRootHelp(root *cobra.Command) {
 	w := root.OutOrStdout()
 	fmt.Fprintf(w, "%s\n\nThe life of a volume, in ten commands:\n%s\n", root.Short, root.Example)
+	fmt.Fprintf(w, "\nTo protect a VM where it runs, in place of a volume:\n%s\n", machineExamples)
 	fmt.Fprintf(w, "\n%s\n\nUsage:\n  weir COMMAND [flags]\n  weir --version\n", root.Long)
 
 	for _, task := range tasksOf(root) {

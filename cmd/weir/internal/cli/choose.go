@@ -109,12 +109,12 @@ func (in *invocation) chooseNodeFirst() Service {
 		if ofCluster {
 			others = slices.DeleteFunc(others, func(s Service) bool { return s.Name != sourceName })
 		}
-		in.noteOthers("has "+in.subject.name, others)
+		in.noteOthers("has "+in.subject.title(), others)
 		return in.node()
 	}
 
 	if !ofCluster {
-		in.note("this command goes to %s, which has %s", others[0].Title, in.subject.name)
+		in.note("this command goes to %s, which has %s", others[0].Title, in.subject.title())
 	}
 	in.noteNamesakes(others[1:])
 	return others[0]
@@ -123,7 +123,7 @@ func (in *invocation) chooseNodeFirst() Service {
 // noteNamesakes names the services that were not chosen, but also have the subject.
 func (in *invocation) noteNamesakes(others []Service) {
 	for _, s := range others {
-		in.note("%s also has %s; for that, add --service %s", s.Title, in.subject.name, s.Name)
+		in.note("%s also has %s; for that, add --service %s", s.Title, in.subject.title(), s.Name)
 	}
 }
 
@@ -174,7 +174,7 @@ func (in *invocation) chooseServer() (Service, error) {
 		return in.chooseGateway()
 	}
 	if cloned, err := in.answers(in.node(), in.subject.isCloned); cloned || err != nil {
-		in.noteOthers("has "+in.subject.name, in.holders(in.gateways(), in.subject.exists))
+		in.noteOthers("has "+in.subject.title(), in.holders(in.gateways(), in.subject.exists))
 		return in.node(), nil
 	}
 	return in.chooseGateway()

@@ -63,7 +63,7 @@ func Interrupted(ctx context.Context, c *cobra.Command, err error) error {
 		action = changeContinues
 	}
 
-	if a := (interface{ Action() string })(nil); errors.As(err, &a) {
+	if a := (interface{ Action() string })(nil); errors.As(err, &a) && a.Action() != "" {
 		action = a.Action()
 	}
 	if action == "" {

@@ -155,9 +155,11 @@ func printMerged(c *cobra.Command, sections []*section) error {
 	var own int
 	var items []json.RawMessage
 	for i, s := range sections {
-		list := struct{ Items json.RawMessage }{s.json}
-		_ = json.Unmarshal(s.json, &list) // an array leaves list unchanged
-		items = append(items, elements(list.Items)...)
+		var list struct{ Items []json.RawMessage }
+		if json.Unmarshal(s.json, &list) != nil {
+			list.Items = elements(s.json)
+		}
+		items = append(items, list.Items...)
 		if i == 0 {
 			own = len(items)
 		}

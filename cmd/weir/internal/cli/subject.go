@@ -75,6 +75,14 @@ func (s subject) object() string {
 	return name
 }
 
+// title returns the subject for a message, such as "job 12".
+func (s subject) title() string {
+	if s.word == volumeWord { // it may also be a group or a machine
+		return s.name
+	}
+	return strings.ToLower(s.word) + " " + s.name
+}
+
 // question is something that is read from a daemon in order to choose one.
 type question func(context.Context, *client.Client) (bool, error)
 

@@ -95,7 +95,7 @@ var targets = map[target][]string{
 	},
 	theSource: {
 		"group create", "pair force", "pair init", "pair remove", "pair status", "pair switch", "pair verify",
-		"protect enroll", "protect server", "protect vm",
+		"protect enroll", "protect vm",
 	},
 	eachCluster: {
 		"disk conflict show", "disk list", "failback", "group list", "group show", "machine list", "pin list", "report",
