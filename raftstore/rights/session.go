@@ -67,7 +67,7 @@ func mayOpen(s *meta.State, c Call) error {
 	switch {
 	case err == nil && (r.GetTakeover() || string(r.GetGateway()) == string(g.Gateway[:])) && staysWithHolder(s, g, c):
 		return &Taken{g.GatewayName, fmt.Errorf("%w: %s cannot take over group %s, because gateway %s is online and still protects its machine; %s",
-			denial(r), name, Title(g), g.GatewayName, shell.Step("first run there", "weir protect stop "+shell.Word(g.Name)))}
+			denial(r), name, Title(g), g.GatewayName, shell.Step("first run on "+g.GatewayName, "weir protect stop "+shell.Word(g.Name)))}
 	case err != nil || s.HasOwned(g.ID, name) || mayFollow(s, g, name):
 		return err
 	case g.GatewayName == "" && g.Head.IsZero():

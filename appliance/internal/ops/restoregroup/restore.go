@@ -252,7 +252,7 @@ func Abandon(home *group.Home) error {
 func CanceledText(name string, from ident.GroupID) string {
 	text := "the restore of group " + name + " was canceled, and its volumes here are unchanged. " +
 		"If the restore had already taken the group from another gateway, nothing protects it now; " +
-		"restore again with --from " + from.String() + ", or run at that gateway"
+		"restore again with --from " + from.String() + ", or run on that gateway"
 	return api.Step(text, "weir group takeover GROUP")
 }
 
@@ -261,7 +261,7 @@ func (r *restorer) failureText(err error) string {
 	if r.taken {
 		text := fmt.Sprintf("group %s was not restored: %v. "+
 			"Its volumes here are unchanged, but the gateway that had the group is already fenced. "+
-			"Remove the cause and restore again with --from %s, or run at that gateway",
+			"Remove the cause and restore again with --from %s, or run on that gateway",
 			r.home.Name, err, r.home.Record.Get().From)
 		return api.Step(text, "weir group takeover GROUP")
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/weirstor/weir/appliance/setup"
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // showConsoles prints how to reach each console and sign in. command is the one that has set them
@@ -30,7 +31,7 @@ func showConsoles(p *output.Printer, command string, consoles []setup.Console) {
 
 		if !c.HasUsers {
 			p.Line("To create its first user:")
-			p.Line("  weir user add admin --role admin --service %s", c.Service)
+			p.Line("  weir user add admin --role admin --service %s", shell.Word(string(c.Service)))
 		}
 	}
 

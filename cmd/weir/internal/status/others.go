@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // otherServices summarizes the gateways that run beside the node of this computer.
@@ -57,7 +58,7 @@ func summary(service cli.Service, st api.Status) []string {
 		lines = append(lines, "  volumes: "+api.ShortList(volumes, 8))
 	}
 
-	return append(lines, "  "+footer("for its details", "weir status --service "+service.Name))
+	return append(lines, "  "+footer("for its details", "weir status --service "+shell.Word(service.Name)))
 }
 
 func (o otherServices) show(p *output.Printer) {
