@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Copies is the part of the node's local copies that reports how far each group is ingested.
@@ -39,6 +40,7 @@ type Service struct {
 	copies   Copies
 	contacts *contact.Tracker
 	now      func() time.Time
+	started  time.Time // by the real clock
 
 	editions watch.Versions[describedGroup]
 	recent   watch.Recent[nodeReports]
@@ -53,7 +55,14 @@ type nodeReports struct {
 // New returns a new Service.
 func New(raft *consensus.Server, reports *members.Reports, copies Copies, contacts *contact.Tracker,
 	now func() time.Time) *Service {
-	return &Service{raft: raft, reports: reports, copies: copies, contacts: contacts, now: now}
+	return &Service{
+		raft:     raft,
+		reports:  reports,
+		copies:   copies,
+		contacts: contacts,
+		now:      now,
+		started:  time.Now(),
+	}
 }
 
 // Status implements rpc.ProviderServer.
@@ -61,12 +70,39 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 	if err := checkReport(r.GetGateway()); err != nil {
 		return nil, err
 	}
+
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
+	if err := s.awaitReplay(ctx); err != nil {
+		return nil, err
+	}
+
 	st, err := s.Describe(ctx, port.Caller(ctx).Key.Subject, r)
 	if s.raft.Discovery.Removed() {
 		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
 	return st, err
+}
+
+// For startPatience after its start, a node checks at intervals of startPause whether it leads.
+const (
+	startPatience = 3 * time.Second
+	startPause    = 10 * time.Millisecond
+)
+
+// awaitReplay lets the only node of a cluster apply its log after a start, so that a caller does not
+// take an empty list of groups for the truth. A node with peers does not wait, because its status
+// is needed most when it finds no majority.
+func (s *Service) awaitReplay(ctx context.Context) error {
+	for time.Since(s.started) < startPatience && !s.raft.Leading() {
+		members := s.raft.Members()
+		if len(members) != 1 || string(members[0].ID) != s.raft.ID() {
+			return nil
+		}
+		if err := backoff.Sleep(ctx, startPause); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkReport bounds the size of a gateway's report, which every node stores and relays.
