@@ -61,6 +61,16 @@ func (c chosenDisk) check(size int64) error {
 	return nil
 }
 
+// addTo makes the disk a standby disk of a new volume. It checks the size again, because that of an
+// adopted or imported volume is not known in advance.
+func (c chosenDisk) addTo(ctx context.Context, disks Disks, v api.Volume) error {
+	if err := c.check(v.Size); err != nil {
+		return err
+	}
+	_, err := disks.AddDisk(ctx, c.request(v))
+	return err
+}
+
 func (c chosenDisk) request(v api.Volume) api.DiskAdd {
 	add := api.DiskAdd{Volume: v.ID, Node: c.Node, Kind: "block", Place: c.Place}
 	if c.State == api.CandidateDirectory {

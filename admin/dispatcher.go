@@ -1,12 +1,10 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -40,10 +38,15 @@ type dispatcher struct {
 // problemFor describes the error of a request. On an appliance, a browser gets advice that needs no
 // shell.
 func (d *dispatcher) problemFor(r *http.Request, err error) *api.Problem {
+	names := d.eventLog.HomeNames()
+	p := *api.ProblemOf(err)
+	p.Detail = names.Replace(p.Detail)
+	p.Action = names.Replace(p.Action)
+
 	if d.onAppliance && auth.From(r.Context()).Via == auth.ViaSession {
-		return noshell.Problem(api.ProblemOf(err))
+		return noshell.Problem(&p)
 	}
-	return api.ProblemOf(err)
+	return &p
 }
 
 func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
@@ -122,7 +125,7 @@ func (d *dispatcher) callInRequest(r *route, req *request, report func(api.Progr
 	v, err := d.call(ctx, r, req.in, report)
 	if err != nil && noreturn.Unattended(ctx) && d.life.Err() == nil {
 		p := api.ProblemOf(err)
-		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req), p.Detail)
+		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req, d.status.get()), p.Detail)
 		d.eventLog.Publish(api.Event{Level: "error", Kind: "operation.failed", Text: api.Steps(text, p.Action)})
 	}
 
@@ -147,7 +150,7 @@ func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api
 // asJob starts a long call as a job, and responds with the job and its location.
 func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error {
 	caller := auth.From(req.http.Context())
-	j, err := d.jobs.Start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
+	j, err := d.jobs.Start(r.ID, jobTitle(r, req, d.status.get()), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
 		return d.call(auth.With(ctx, caller), r, req.in, report)
 	})
 	if err != nil {
@@ -160,17 +163,6 @@ func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error 
 	w.Header().Set("Location", calls.GetJob.PathWith(func(string) string { return j.ID }))
 	w.Header().Set("Preference-Applied", "respond-async")
 	return writeJSON(w, req.status, j)
-}
-
-// jobTitle describes a job by its call, its subject and its parameters.
-func jobTitle(r *route, req *request) string {
-	words := []string{r.ID}
-	for _, p := range r.Params {
-		if v := cmp.Or(req.Path[p.Name], req.Query.Get(p.Name)); v != "" {
-			words = append(words, p.Name+" "+v)
-		}
-	}
-	return strings.Join(words, ", ")
 }
 
 // streamProblem is the last event of a long call that has failed.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -15,6 +16,8 @@ const (
 // EventLog stores the latest events and delivers new ones to subscribers. It is safe for concurrent
 // use, and Publish never blocks.
 type EventLog struct {
+	names atomic.Value // api.HomeNames
+
 	mu struct {
 		sync.Mutex
 		seq    uint64
@@ -30,12 +33,22 @@ func NewEventLog() *EventLog {
 	return l
 }
 
+// SetHomeNames sets the names by which later events and errors call the groups.
+func (l *EventLog) SetHomeNames(names api.HomeNames) { l.names.Store(names) }
+
+// HomeNames returns the argument of the latest SetHomeNames, or nil.
+func (l *EventLog) HomeNames() api.HomeNames {
+	names, _ := l.names.Load().(api.HomeNames)
+	return names
+}
+
 // Publish numbers e, sets its time if it has none, and stores it. A subscriber that is too slow
 // loses its oldest pending event.
 func (l *EventLog) Publish(e api.Event) {
 	if e.Time.IsZero() {
 		e.Time = time.Now()
 	}
+	e.Text = l.HomeNames().Replace(e.Text)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

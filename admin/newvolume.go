@@ -30,7 +30,7 @@ func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Vo
 		if err != nil || in.Standby == nil {
 			return v, err
 		}
-		if _, err := b.Disks.AddDisk(ctx, standby.request(v)); err != nil {
+		if err := standby.addTo(ctx, b.Disks, v); err != nil {
 			return api.Volume{}, afterUndo(err, "volume "+v.Name, deleteIfUnwritten(context.WithoutCancel(ctx), b, v.ID))
 		}
 		return v, nil
@@ -44,8 +44,36 @@ func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Vo
 	return inNewGroup(ctx, b.Groups, in.Group, create)
 }
 
-// importVolume imports a volume, and first creates its group if the request asks for that.
-func importVolume(ctx context.Context, b Backend, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error) {
+// importVolume imports a volume, with its group and its standby disk if the request asks for them.
+// A copy is expensive, so the volume is kept if only its standby disk cannot be added.
+func importVolume(
+	ctx context.Context, b Backend, name string, in api.VolumeImport, report func(api.Progress),
+) (api.Volume, error) {
+	if in.Standby == "" {
+		return importIntoGroup(ctx, b, name, in, report)
+	}
+
+	standby, err := checkChoice(ctx, b.Disks, api.DiskChoice{Candidate: in.Standby, Erase: in.Erase}, 0)
+	if err != nil {
+		return api.Volume{}, err
+	}
+
+	v, err := importIntoGroup(ctx, b, name, in, report)
+	if err != nil {
+		return api.Volume{}, err
+	}
+
+	if err := standby.addTo(ctx, b.Disks, v); err != nil {
+		err = fmt.Errorf("volume %s was imported, but has no standby disk: %w", v.Name, err)
+		return api.Volume{}, api.Advise(err, "add one on the volume's page")
+	}
+	return v, nil
+}
+
+// importIntoGroup imports a volume, and first creates its group if the request asks for that.
+func importIntoGroup(
+	ctx context.Context, b Backend, name string, in api.VolumeImport, report func(api.Progress),
+) (api.Volume, error) {
 	create := func() (api.Volume, error) { return b.Importer.ImportVolume(ctx, name, in, report) }
 	if !in.NewGroup {
 		return create()
@@ -67,10 +95,7 @@ func inNewGroup(ctx context.Context, groups Groups, group string, create func() 
 }
 
 func checkNewVolume(in api.VolumeCreate) error {
-	switch {
-	case in.Adopt != "" && in.Standby != nil:
-		return api.At("standby", fmt.Errorf("%w: adopt the image first, and then add its standby disk", api.ErrInvalid))
-	case in.Adopt == "" && (in.Size <= 0 || in.Size%int64(in.BlockSize) != 0):
+	if in.Adopt == "" && (in.Size <= 0 || in.Size%int64(in.BlockSize) != 0) {
 		err := fmt.Errorf("%w: a volume of %d bytes: want a multiple of its block of %d bytes, above 0", api.ErrInvalid, in.Size, in.BlockSize)
 		return api.At("size", api.Advise(err, "write the size with its unit, such as 10G"))
 	}

@@ -154,8 +154,9 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	}
 
 	s.site, err = web.New(ctx, web.Options{
-		Source: pageSource{b, s.status, opt.EventLog, board, opt.Gate, s.audit},
-		Viewer: viewerOf,
+		Source:    pageSource{b, s.status, opt.EventLog, board, opt.Gate, s.audit},
+		Viewer:    viewerOf,
+		HomeNames: opt.EventLog.HomeNames,
 		Fail: func(r *http.Request, err error) {
 			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "err", err)
 		},

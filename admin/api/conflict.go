@@ -20,7 +20,7 @@ func (d Disk) WayOut() string {
 			Step("to overwrite it and save its old content, detach it and then run", d.AddAgain()))
 	}
 	resolve := "weir disk conflict resolve " + shell.Word(d.ID)
-	return Steps(Step("if a machine uses the disk, it has the newer data; to leave it as it is, and detach it", resolve+" --keep theirs"),
+	return Steps(Step("if a host or VM uses the disk, it has the newer data; to leave it as it is, and detach it", resolve+" --keep theirs"),
 		Step("otherwise, to write the recovery point to the disk again, and save what that replaces", resolve+" --keep ours"))
 }
 

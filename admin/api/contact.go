@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -103,7 +104,7 @@ func (g Group) ContactText() string {
 	if g.Committed.Time.IsZero() {
 		return text
 	}
-	return fmt.Sprintf("%s; newest point %d, taken %s (%s ago)", text, g.Committed.End, TimeText(g.Committed.Time), Age(c.PointAgeSeconds))
+	return fmt.Sprintf("%s; newest point taken %s (%s ago)", text, TimeText(g.Committed.Time), Age(c.PointAgeSeconds))
 }
 
 // FailoverAction returns the advice for a group's missing gateway. It covers all groups of that
@@ -138,7 +139,7 @@ func (m MissedGateway) Text() string {
 	}
 	names := make([]string, len(m))
 	for i, g := range m {
-		names[i] = g.Name
+		names[i] = cmp.Or(g.Home(), g.Name)
 	}
 	return fmt.Sprintf("%s; its %d groups are not being replicated: %s", m[0].Gateway.Text(), len(m), ShortList(slices.Sorted(slices.Values(names)), 8))
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/target/shell"
 )
@@ -10,7 +11,9 @@ import (
 // Called reports whether name is the group's name, its UUID, GATEWAY/NAME here or at its home, or
 // the name of its machine.
 func (g Group) Called(name string) bool {
-	return name == g.Name || name == g.ID || name == g.FullName() || (name != "" && (name == g.Machine || name == g.Home()))
+	isOwnName := name == g.Name || name == g.ID || name == g.FullName()
+	isOtherName := name == g.Machine || name == g.Home() || name == g.ServedFor
+	return isOwnName || (name != "" && isOtherName)
 }
 
 // Matching returns the groups that a name may stand for. The name of a VM counts only if no group
@@ -50,13 +53,30 @@ func (s Status) Group(name string) (Group, error) {
 		"name one as GATEWAY/GROUP or by its UUID, such as %s or %s", found[0].FullName(), found[0].ID)
 }
 
-// NameOf returns an unambiguous name for a group: its full name, or its UUID if several groups
-// share that name.
+// NameOf returns an unambiguous name for a group: its title, its full name, or its UUID if other
+// groups share both.
 func (s Status) NameOf(g Group) string {
-	if found, err := s.Group(g.FullName()); err != nil || found.ID != g.ID || g.Name == "" {
-		return g.ID
+	for _, name := range []string{g.Title(), g.FullName()} {
+		if found, err := s.Group(name); err == nil && found.ID == g.ID && g.Name != "" {
+			return name
+		}
 	}
-	return g.FullName()
+	return g.ID
+}
+
+// TitleOf returns the title of a group that is served at the standby site, given a name that the
+// group or its record has there. It returns any other name unchanged.
+func (s Status) TitleOf(name string) string {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		served := g.ServedFor != "" || g.Home() != ""
+		renamed := name == g.Name && !strings.HasSuffix(g.Title(), "/"+name)
+		matches := name == g.FullName() || name == g.Machine || renamed
+		if served && name != "" && matches {
+			return g.Title()
+		}
+	}
+	return name
 }
 
 // Has reports whether a volume belongs to the group.

@@ -12,6 +12,9 @@ type VolumeImport struct {
 	NewGroup bool   `json:"new_group,omitempty" query:"new_group" doc:"create the group too; without group, it gets the volume's name"`
 	CHAP     bool   `json:"chap,omitempty" query:"chap" doc:"require a CHAP user with the volume's name; its secret is not returned, so set a new one in the access rules"`
 	Hosts    string `json:"hosts,omitempty" query:"hosts" doc:"the addresses and networks that may attach it, each as ADDRESS or ADDRESS,ro, separated by white space; absent: any"`
+
+	Standby string `json:"standby,omitempty" query:"standby" doc:"the id of the candidate for its standby disk; absent: it gets none"`
+	Erase   bool   `json:"erase,omitempty" query:"erase" doc:"confirms that the data on that disk is overwritten"`
 }
 
 // GatewayDisk is a whole disk that is attached to a gateway.

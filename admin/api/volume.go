@@ -76,7 +76,7 @@ type VolumeCreate struct {
 
 	NewGroup bool          `json:"new_group,omitempty" doc:"create the group too; without group, it gets the volume's name"`
 	Access   *VolumeAccess `json:"access,omitempty" doc:"who may attach it; absent: everybody"`
-	Standby  *DiskChoice   `json:"standby,omitempty" doc:"its standby disk; needs the role admin, and is not possible with adopt"`
+	Standby  *DiskChoice   `json:"standby,omitempty" doc:"its standby disk; needs the role admin"`
 }
 
 // VolumeAccess has the first access rules of a volume. A host must match all of them.

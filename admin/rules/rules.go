@@ -249,7 +249,7 @@ var All = []Rule{
 		Subject:      Group,
 		Judged:       true,
 		Runbook:      "guide/protect.md#when-there-is-no-new-recovery-point",
-		About:        "the rounds of a protected machine fail, its protector is unreachable or reports a problem, or its restore was interrupted",
+		About:        "the rounds of a protected machine fail, its protector is unreachable or reports a problem, or its restore was interrupted; or a machine or group could not fail back",
 		Consequences: []string{"lag"},
 	},
 	// A live migration and a failback each have two copies for some seconds.

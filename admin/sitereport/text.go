@@ -32,7 +32,7 @@ func Text(r api.SiteReport) string {
 
 	if len(r.Machines) > 0 {
 		table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(table, "\nMACHINE\tHOST\tSTATE\tPOSSIBLE LOSS\tLAST DRILL\tDISKS\tSTORED")
+		fmt.Fprintln(table, "\nNAME\tHOST\tSTATE\tPOSSIBLE LOSS\tLAST DRILL\tDISKS\tSTORED")
 		for _, m := range r.Machines {
 			drill := cmp.Or(m.LastDrill, "-")
 			if !m.Drilled.IsZero() {

@@ -118,7 +118,7 @@ func (v *visit) reviewFailover(ctx context.Context, form failoverForm, wanted ap
 
 	out := &failoverReview{PlanReview: review}
 	for _, m := range review.Machines {
-		m.Name = homeName(v.status.Groups, m.Name)
+		m.Name = v.status.TitleOf(m.Name)
 		out.add(m, v.volumesOf(m.GroupID))
 	}
 

@@ -38,7 +38,8 @@ type fake struct {
 	alerts    []api.Alert
 	minutes   []api.TrafficMinute
 	discarded uint64 // bytes in the journal
-	hangs     bool   // queries for points and clones wait until they are canceled
+	names     api.HomeNames
+	hangs     bool // queries for points and clones wait until they are canceled
 }
 
 var _ Source = (*fake)(nil)
@@ -139,9 +140,10 @@ func newSite(t testing.TB, f *fake) http.Handler {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	s, err := New(ctx, Options{
-		Source: f,
-		Viewer: func(*http.Request) Viewer { return f.viewer },
-		Fail:   func(r *http.Request, err error) { t.Errorf("%s: %v", r.URL.Path, err) },
+		Source:    f,
+		HomeNames: func() api.HomeNames { return f.names },
+		Viewer:    func(*http.Request) Viewer { return f.viewer },
+		Fail:      func(r *http.Request, err error) { t.Errorf("%s: %v", r.URL.Path, err) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,7 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 	if g.Protection != nil {
 		parts = append(parts, part{"machine", "machine", machineView{*g.Protection, machineLabel(g)}})
 	}
-	return append(parts, part{"alerts", "banners", groupBanners(g, v.status.Alerts)}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", v.newest(events, 6)}), nil
+	return append(parts, part{"alerts", "banners", groupBanners(g, v.status.Alerts)}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
 }
 
 func groupCard(ctx context.Context, v *visit, id string, g groupView) part {

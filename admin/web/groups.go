@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -23,6 +24,28 @@ type fleet struct {
 	Rows   []groupRow
 	Rest   []api.Glance
 	Role   api.Role
+
+	HasMachines bool
+}
+
+// isEmptyDefault reports whether g is the default group, which every gateway has, and has no volume.
+func isEmptyDefault(g api.Group) bool { return g.Name == api.DefaultGroup && len(g.Volumes) == 0 }
+
+// isListed reports whether lists show a group. They leave out the empty default group, unless it has
+// a problem, or recovery points of former volumes that only its page leads to.
+func isListed(g api.Group) bool {
+	if !isEmptyDefault(g) {
+		return true
+	}
+	hasFormerVolumes := len(g.DeletedVolumes) > 0 || (g.Gateway != nil && g.Committed.End > 0)
+	return hasFormerVolumes || groupLabel(g).Mark != "ok"
+}
+
+// listedGroups returns the groups that have a volume, or for which isListed is true.
+func listedGroups(st api.Status) []api.Group {
+	return slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool {
+		return !isListed(g) && !slices.ContainsFunc(st.Volumes, g.Has)
+	})
 }
 
 // groupRow is a group in a table.
@@ -31,6 +54,13 @@ type groupRow struct {
 	Word  stateLabel
 	Notes []string // why it has that state
 	Drill lastDrill
+}
+
+// NamesVolumes reports whether the row must list the attached volumes, because the name of their
+// group does not say which they are.
+func (r groupRow) NamesVolumes() bool {
+	namedAfterVolume := len(r.Volumes) == 1 && r.Volumes[0] == path.Base(r.Group.Title())
+	return r.Attached() && len(r.Volumes) > 0 && !namedAfterVolume
 }
 
 // groupRowOf states first whether the group is protected. A protected machine has its own state,
@@ -80,11 +110,15 @@ func (s standingCount) Text() string {
 	return s.Standing.Label()
 }
 
-// fleetOf counts all groups, and lists those for which row returns true.
+// fleetOf counts the listed groups, and gives a row to those for which row returns true.
 func fleetOf(st api.Status, row func(rank int, g api.Glance) bool) fleet {
-	f, count := fleet{All: len(st.Groups), Role: st.Role}, map[api.Standing]int{}
+	st.Groups = listedGroups(st)
+	f := fleet{All: len(st.Groups), Role: st.Role}
+	count := map[api.Standing]int{}
 	for i, g := range st.Glances() {
-		if count[g.Standing]++; row(i, g) {
+		count[g.Standing]++
+		f.HasMachines = f.HasMachines || !g.Attached()
+		if row(i, g) {
 			f.Rows = append(f.Rows, groupRowOf(st, g))
 		} else {
 			f.Rest = append(f.Rest, g)

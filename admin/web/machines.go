@@ -22,9 +22,9 @@ func (s *Site) firstPage(machines, overview http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list, _ := s.opt.Source.MachineList() // the overview explains a daemon that has not started
 		st := s.opt.Source.Status()
+		scope := (&visit{site: s, status: st}).scope()
 		newSite := st.Role == api.RoleProvider && len(list.Hosts) > 0 && st.Situation != nil && st.Situation.Stage == api.SiteEmpty
-		if newSite || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) ||
-			slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 }) {
+		if (newSite || scope.Machines) && !scope.StartsWithVolumes() {
 			machines.ServeHTTP(w, r)
 		} else {
 			overview.ServeHTTP(w, r)
@@ -217,6 +217,11 @@ func machinesParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 
 	top, busy := in.banners(v.status).withServed(v.servedGroups()), activityOf(v.status, "")
+	busy.Failbacks = slices.DeleteFunc(busy.Failbacks, api.FailbackRun.OnlyVolumes)
+	if v.scope().StartsWithVolumes() { // otherwise this is the first page, which must report them
+		top.Served = nil
+	}
+
 	if s := top.Situation; s != nil { // its button leads to the same page
 		busy.Failbacks = slices.DeleteFunc(busy.Failbacks, func(r api.FailbackRun) bool { return s.Link == failbackPath(r.FailbackScope) })
 		busy.Runs = slices.DeleteFunc(busy.Runs, func(r api.RunSummary) bool { return strings.HasSuffix(s.Link, "/runs/"+r.ID) })

@@ -22,7 +22,7 @@ func (s *Site) migrationsPage() *page {
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			order := []string{"fenced", "cutover", "following", "", "aborted", "done"}
-			list := slices.SortedStableFunc(slices.Values(v.status.Groups), func(a, b api.Group) int {
+			list := slices.SortedStableFunc(slices.Values(listedGroups(v.status)), func(a, b api.Group) int {
 				return slices.Index(order, a.Migration) - slices.Index(order, b.Migration)
 			})
 			return []part{{"migrations", "migrationlist", list}}, nil

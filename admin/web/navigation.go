@@ -10,7 +10,13 @@ import (
 type siteScope struct {
 	Machines bool // or knows of VMs that it could protect
 	Volumes  bool // that hosts attach
+
+	protectsMachines bool
 }
+
+// StartsWithVolumes reports whether the site protects only volumes. VMs that Weir merely knows of do
+// not count, because they may be the hosts of those volumes.
+func (s siteScope) StartsWithVolumes() bool { return s.Volumes && !s.protectsMachines }
 
 // OnlyMachines reports whether groups, volumes and point numbers are details that users need not
 // see.
@@ -24,9 +30,33 @@ func (v *visit) scope() (s siteScope) {
 			copied[m.GroupID] = true
 		}
 	}
-	s.Machines = len(copied) > 0 || slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 })
+	s.protectsMachines = len(copied) > 0
+	s.Machines = s.protectsMachines || slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 })
 	s.Volumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return len(g.Volumes) > 0 && !copied[g.ID] })
 	return s
+}
+
+// navigationEntry returns the name of the entry to which the page belongs. Machines and attached
+// volumes share the page of a failback.
+func (v *visit) navigationEntry() string {
+	switch {
+	case v.page.path != "/failback" || v.failsBackMachines():
+		return v.page.nav
+	case v.atNode():
+		return "failover"
+	}
+	return "overview"
+}
+
+// failsBackMachines reports whether the address of a failback's page selects a protected machine.
+func (v *visit) failsBackMachines() bool {
+	list, _ := v.site.opt.Source.MachineList() // the page reports the error
+	plan, name := v.query("plan"), v.query("machine")
+	return slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool {
+		inPlan := plan != "" && (m.Plan == plan || !v.atNode()) // a gateway does not know the plans
+		isNamed := name != "" && slices.Contains([]string{m.Name, m.VMName, m.Group, m.GroupID}, name)
+		return m.Kind != "" && (inPlan || isNamed)
+	})
 }
 
 // navEntry is a link in the navigation. Name is the field nav of the pages that belong to it.
@@ -52,7 +82,8 @@ func (s layoutData) Navigation() []navEntry {
 		return append([]navEntry{pair, events}, last...)
 	}
 
-	out := []navEntry{link("machines", "/machines", "Machines")}
+	machines := link("machines", "/machines", "Machines")
+	var out []navEntry
 	storage := link("storage", "/overview", "Storage", link("overview", "/overview", "Overview"), link("volumes", "/volumes", "Volumes"),
 		link("points", "/groups", "Groups"), link("cluster", "/cluster", "Cluster"), link("migrations", "/migrations", "Migration"))
 	switch s.Status.Role {
@@ -69,8 +100,11 @@ func (s layoutData) Navigation() []navEntry {
 	jobs, settings := link("jobs", "/jobs", "Jobs"), link("settings", "/settings", "Settings")
 	if s.Scope.OnlyMachines() {
 		storage.Text, storage.Below = "Details", append(storage.Below, jobs, events)
-		return slices.Concat(out, []navEntry{settings, storage}, last)
+		return slices.Concat([]navEntry{machines}, out, []navEntry{settings, storage}, last)
 	}
 
-	return slices.Concat(out, []navEntry{storage, jobs, events, settings}, last)
+	if s.Scope.StartsWithVolumes() {
+		return slices.Concat([]navEntry{storage}, out, []navEntry{machines, jobs, events, settings}, last)
+	}
+	return slices.Concat([]navEntry{machines}, out, []navEntry{storage, jobs, events, settings}, last)
 }

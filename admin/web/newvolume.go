@@ -27,10 +27,14 @@ type newVolumeForm struct {
 	From    string
 	Groups  []api.Group // those that can take a volume
 	Group   string      // the selected one; empty for a new group
-	Offer   diskOffer   // for an empty volume
+	Offer   diskOffer
 	Sources []api.GatewayDisk
 	Problem *api.Problem // why the sources are not known
 }
+
+// Offers reports whether the user can choose a group. A group fails over as a whole, so a new volume
+// gets its own unless the user asks for another one.
+func (f newVolumeForm) Offers(g api.Group) bool { return g.Name == f.Group || !isEmptyDefault(g) }
 
 func openVolumes(ctx context.Context, v *visit) error {
 	var form newVolumeForm
@@ -40,10 +44,7 @@ func openVolumes(ctx context.Context, v *visit) error {
 			continue
 		}
 		form.Groups = append(form.Groups, g)
-		// A group fails over as a whole, so only the first volume goes into the default group
-		// without being asked to.
-		isFirst := wanted == "" && g.Name == api.DefaultGroup && len(g.Volumes) == 0
-		if isFirst || g.Name == wanted {
+		if g.Name == wanted {
 			form.Group = g.Name
 		}
 	}
@@ -58,6 +59,7 @@ func openVolumes(ctx context.Context, v *visit) error {
 			form.Problem = api.ProblemOf(err)
 		}
 		form.Sources = sources
+		form.Offer = diskOfferOf(ctx, v)
 	default:
 		form.Offer = diskOfferOf(ctx, v)
 	}

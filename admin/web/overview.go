@@ -50,7 +50,7 @@ type volumeRow struct {
 // overviewParts shows a few groups as cards, and many groups or any protected machines as one
 // table.
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
-	groups := groupViews(v, v.status.Groups...)
+	groups := groupViews(v, listedGroups(v.status)...)
 	parts := []part{{"health", "banners", systemBanners(v.status).withServed(v.servedGroups())}}
 	steps, incomplete := v.nextSteps()
 	isNew := len(v.status.Volumes) == 0
@@ -60,7 +60,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 
 	parts = append(parts, dayParts(ctx, v)...)
 	switch {
-	case len(groups) == 0 && !incomplete:
+	case len(v.status.Groups) == 0 && !incomplete:
 		parts = append(parts, part{"nogroups", "nogroups", v.status})
 	case len(groups) > cardsMax || slices.ContainsFunc(groups, func(g groupView) bool { return g.Protection != nil }):
 		parts = append(parts, part{"fleet", "fleet", fleetOf(v.status, overviewRow(len(groups)))})
@@ -75,7 +75,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	if incomplete && !isNew {
 		parts = append(parts, part{"next", "nextsteps", steps})
 	}
-	return append(parts, part{"latest", "latest", v.newest(v.site.opt.Source.Events(0), 6)}), nil
+	return append(parts, part{"latest", "latest", newest(v.site.opt.Source.Events(0), 6)}), nil
 }
 
 // groupViews joins each group with its volumes, disks and rates.

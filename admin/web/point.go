@@ -104,7 +104,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	if g, err := v.group(); err == nil && g.Gateway != nil {
 		view.Ref, view.Scope = g.ID, v.status.NameOf(g)+"/"
 	} else if err == nil && slices.ContainsFunc(p.Volumes, func(x api.SnapshotVolume) bool { return !slices.Contains(g.Volumes, x.Name) }) {
-		view.Scope = g.Name + "/"
+		view.Scope = v.status.NameOf(g) + "/"
 	}
 
 	g, _ := v.group() // the points of a deleted group can still be shown

@@ -7,19 +7,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// homeName returns the title of a group that is served at the standby site, given the name that it
-// or its record has there. It returns any other name unchanged.
-func homeName(groups []api.Group, name string) string {
-	for i := range groups {
-		g := &groups[i]
-		served := g.ServedFor != "" || g.Home() != ""
-		if served && name != "" && (name == g.FullName() || name == g.Machine) {
-			return g.Title()
-		}
-	}
-	return name
-}
-
 // volumesOf returns the names of a group's volumes.
 func (v *visit) volumesOf(groupID string) []string {
 	g, _ := v.status.Group(groupID) // an unknown group has none

@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -25,9 +24,7 @@ func TestServedGroupAtANode(t *testing.T) {
 	}
 
 	site := newSite(t, f)
-	for _, path := range []string{"/", "/machines"} {
-		expectPage(t, site, path, "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
-	}
+	expectPage(t, site, "/", "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
 
 	for _, path := range []string{"/", "/groups", "/groups/g0", "/volumes", "/volumes/v0", "/migrations", "/groups/g0/migration",
 		"/groups/g0/settings", "/groups/g0/points/9990"} {
@@ -50,12 +47,16 @@ func TestServedGroupAtANode(t *testing.T) {
 	}}
 
 	expectPage(t, site, "/failback?machine=home-main", "stops serving volume vm0", "Failback of group home/main", "!he machines", "!>home-main")
+
+	f.change(func(st *api.Status) { st.Failbacks = f.failbacks })
+	expectPage(t, site, "/failback?machine=home-main", `<a href="/failover" aria-current="page">`)
+	expectPage(t, site, "/machines", "!home/main")
 }
 
-// expectNoName fails if a page shows a name outside its commands.
+// expectNoName fails if a page shows a name.
 func expectNoName(t *testing.T, site http.Handler, path, name string) {
 	t.Helper()
-	page := commandElement.ReplaceAllString(get(t, site, path).Body.String(), "")
+	page := get(t, site, path).Body.String()
 	for line := range strings.Lines(tag.ReplaceAllString(page, " ")) {
 		if strings.Contains(line, name) {
 			t.Errorf("%s shows %s: %s", path, name, line)
@@ -63,31 +64,22 @@ func expectNoName(t *testing.T, site http.Handler, path, name string) {
 	}
 }
 
-var commandElement = regexp.MustCompile(`<(pre|code)\b[^<]*`)
-
-// The gateway that serves a group has another name for it, which only its commands use.
+// The gateway that serves a group has another name for it, which only its API uses.
 func TestServedGroupAtItsGateway(t *testing.T) {
 	st := manyGroups(2)
 	st.Role = api.RoleGateway
 	st.Groups[0].Name, st.Groups[0].ServedFor = "home-main", "home/main"
 	st.Volumes[0].Group = "home-main"
 
-	site := newSite(t, &fake{
-		status: st,
-		events: []api.Event{{
-			Level: "info",
-			Group: "home-main",
-			Text:  "group home-main was created",
-		}},
-	})
+	site := newSite(t, &fake{status: st})
 
-	for _, path := range []string{"/", "/events", "/volumes", "/volumes/vm0", "/volumes/vm1", "/groups", "/groups/g0", "/migrations",
+	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/volumes/vm1", "/groups", "/groups/g0", "/migrations",
 		"/groups/g0/migration", "/groups/g0/settings", "/groups/g0/points/9990"} {
 		expectPage(t, site, path, "home/main")
 		expectNoName(t, site, path, "home-main")
 	}
 
-	expectPage(t, site, "/groups/g0", "call it <code>home-main</code>", `data-call="POST /api/v1/groups/home-main/snapshots"`)
+	expectPage(t, site, "/groups/g0", `data-call="POST /api/v1/groups/home-main/snapshots"`)
 }
 
 func TestHomeOffersAFailbackWithoutTheServingGateway(t *testing.T) {

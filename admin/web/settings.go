@@ -86,8 +86,8 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 		if g, err := v.group(); err == nil {
 			groups = []api.Group{g}
 		}
-	} else if len(v.status.Groups) == 1 && !v.scope().OnlyMachines() {
-		groups = v.status.Groups
+	} else if listed := listedGroups(v.status); len(listed) == 1 && !v.scope().OnlyMachines() {
+		groups = listed
 	}
 
 	for _, x := range v.status.Volumes {

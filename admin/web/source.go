@@ -126,4 +126,6 @@ type Options struct {
 	Source Source                       // required
 	Viewer func(r *http.Request) Viewer // required
 	Fail   func(*http.Request, error)   // called when a page cannot be rendered; required
+
+	HomeNames func() api.HomeNames // for the texts of errors; required
 }

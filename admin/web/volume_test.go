@@ -47,15 +47,6 @@ func TestVolumePages(t *testing.T) {
 	expectPage(t, site, "/volumes/vm0?address=127.0.0.1", "listen only on this computer", "connect 127.0.0.1")
 }
 
-func TestOnlyTheFirstVolumeJoinsTheDefaultGroup(t *testing.T) {
-	f := &fake{status: api.Status{Role: api.RoleGateway, Groups: []api.Group{{Name: "main", ID: "g"}}}}
-	site := newSite(t, f)
-	expectPage(t, site, "/volumes", `value="main" selected`)
-	f.change(func(st *api.Status) { st.Groups[0].Volumes = []string{"files"} })
-	expectPage(t, site, "/volumes", `value="" selected>A new group`, `value="main">main, together with files`)
-	expectPage(t, site, "/volumes?group=main", `value="main" selected`)
-}
-
 func TestOnlyAdminsSeeTheGatewaysDisks(t *testing.T) {
 	admin := newSite(t, &fake{status: manyGroups(1)})
 	operator := newSite(t, &fake{status: manyGroups(1), viewer: Viewer{Role: RoleOperator}})

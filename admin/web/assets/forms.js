@@ -10,7 +10,7 @@
 // data-auto is submitted when the page opens.
 //
 // On success, data-then opens a page, data-done shows a message, and data-into names the dialog element that shows the response field
-// data-field once. An error appears below the field that it names.
+// data-field once. An error appears below the field that it names, and reveals that field if its paragraph is hidden.
 "use strict";
 
 (() => {
@@ -308,6 +308,7 @@
     p.textContent = e.message;
     if (!(field instanceof Element)) return;
     field.closest("details")?.setAttribute("open", "");
+    field.closest("p")?.removeAttribute("hidden");
     p.id = "wrong-" + (field.id || field.name);
     field.setAttribute("aria-invalid", "true");
     field.setAttribute("aria-errormessage", p.id);

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
@@ -45,7 +46,8 @@ func (s *CloneManager) ServeDestination(ctx context.Context, p *rpc.PointInfo, i
 	if _, err := set.Create(ctx, spec); err != nil {
 		return apierr.FromCluster(err)
 	}
-	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of point %d is served", spec.Name, spec.Point.End))
+	taken := api.TimeText(describe.Snapshot(in.Group, p, false).Time)
+	s.proc.Event("info", "clone.created", fmt.Sprintf("clone %s of the point of %s is served", spec.Name, taken))
 	s.hosts.WarnExposed()
 	return nil
 }

@@ -259,7 +259,16 @@ func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
 		for _, g := range status.GetGroups() {
 			c.mu.groups[string(g.GetGroup())] = g
 		}
+		c.proc.EventLog.SetHomeNames(describe.HomeNames(status.GetGroups()))
 	}
+}
+
+// KnownGroups returns the groups of the cached status, even if it is stale. It is for finding their
+// names, which must also work during an outage. The caller must not modify them.
+func (c *Client) KnownGroups() []*rpc.GroupStatus {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.status.GetGroups()
 }
 
 // freshLocked reports whether the cached status is recent enough to be shown as current.

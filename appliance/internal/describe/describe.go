@@ -101,18 +101,22 @@ func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
 }
 
 // Disks converts disk statuses. A disk is marked as behind if it is not at its group's newest
-// point.
+// point. Only the time of that point is known.
 func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
-	heads := make(map[string]api.Point)
+	groups := make(map[string]*rpc.GroupStatus)
 	for _, g := range st.GetGroups() {
-		heads[string(g.GetGroup())] = RPCPoint(g.GetHead())
+		groups[string(g.GetGroup())] = g
 	}
 
 	out := make([]api.Disk, 0, len(disks))
 	for _, d := range disks {
 		disk := Disk(d)
-		head := heads[string(d.GetDisk().GetGroup())]
+		g := groups[string(d.GetDisk().GetGroup())]
+		head := RPCPoint(g.GetHead())
 		disk.Behind = head != api.Point{} && head != disk.Point
+		if head != (api.Point{}) && !disk.Behind {
+			disk.Point.Time = Time(g.GetHeadTime())
+		}
 		out = append(out, disk)
 	}
 

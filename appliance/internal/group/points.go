@@ -96,8 +96,8 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 		return api.Snapshot{}, api.Advise(err, "weir events shows whether snapshot %s is still created", name)
 	}
 
-	g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created at point %d", name, p.GetPoint().GetEnd()))
 	out := describe.Snapshot(g.Name, p, false)
+	g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created at %s", name, api.TimeText(out.Time)))
 	out.Expires = g.Expires(name, end)
 	return out, nil
 }
@@ -190,11 +190,11 @@ func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()
 
 		switch {
 		case err == nil:
-			g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created at point %d, after its command had ended", name, end))
+			g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created after its command had ended", name))
 		case l.ctx.Err() != nil:
-			g.Event("info", "snapshot.waits", fmt.Sprintf("snapshot %s at point %d is not committed yet: it is sent after the next start", name, end))
+			g.Event("info", "snapshot.waits", fmt.Sprintf("snapshot %s is not committed yet: it is sent after the next start", name))
 		default:
-			g.Event("warning", "snapshot.failed", fmt.Sprintf("snapshot %s at point %d was not created: %v", name, end, err))
+			g.Event("warning", "snapshot.failed", fmt.Sprintf("snapshot %s was not created: %v", name, err))
 		}
 	}
 

@@ -194,7 +194,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		}
 		why, action = "it was failed over, and gateway "+e.Holder+" "+duty, e.Action()
 	case e != nil:
-		why, action = "it was failed over, and nothing protects its machines", e.Action()
+		why, action = "it was failed over, and nothing protects its data at the standby site", e.Action()
 	case errors.Is(err, ErrMoved):
 		why = "its cutover is not finished"
 	case errors.Is(err, rpc.ErrStaleTerm), errors.Is(err, rpc.ErrOwned):
@@ -242,7 +242,7 @@ func (g *Group) divergenceAdvice(err error) string {
 	switch {
 	case errors.Is(err, ErrMoved):
 		return api.Steps(api.Step("to finish its cutover, if that was interrupted", "weir migrate cutover"+quoted),
-			api.Step("to bring its machines back with what they have written since", "weir group restore"+quoted+" --disk VOLUME=PATH"),
+			api.Step("to bring it back with all that was written since", "weir group restore"+quoted+" --disk VOLUME=PATH"),
 			api.Step("to return to the state at the cutover, and discard those writes", "weir group takeover"+quoted),
 			api.Step("if another gateway has the group, run this on a provider node", api.FailbackScope{Machine: g.fullName()}.Command()))
 	case errors.Is(err, rpc.ErrForeign):

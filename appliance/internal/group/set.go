@@ -118,7 +118,8 @@ func (s *Set) IsRestoring(id string) bool {
 	})
 }
 
-// Entry is Named for API calls: it returns an error instead of nil.
+// Entry is Named for API calls: it returns an error instead of nil. It also finds a group that this
+// gateway serves at the standby site by the name that the group has at its home.
 func (s *Set) Entry(name string) (*Entry, error) {
 	if err := s.Up(); err != nil {
 		return nil, err
@@ -126,6 +127,14 @@ func (s *Set) Entry(name string) (*Entry, error) {
 	if entry := s.Named(name); entry != nil {
 		return entry, nil
 	}
+
+	if strings.Contains(name, "/") {
+		served := describe.FindServed(s.Cluster.KnownGroups(), name)
+		if entry := s.Named(describe.UUID(served.GetGroup())); entry != nil {
+			return entry, nil
+		}
+	}
+
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 }
 
@@ -177,6 +186,9 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 	}
 	if current := slices.DeleteFunc(slices.Clone(found), describe.Retired); len(current) > 0 {
 		found = current
+	}
+	if served := describe.FindServed(st.GetGroups(), name); served != nil && len(found) == 0 {
+		found = []*rpc.GroupStatus{served}
 	}
 	if len(found) == 0 {
 		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)

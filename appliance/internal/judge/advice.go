@@ -61,6 +61,15 @@ func (j *judgement) subject() string {
 	return "group " + j.name
 }
 
+// leftText says that nothing protects a group since it was failed over or cut over.
+func (j *judgement) leftText(how string) string {
+	content := "machines"
+	if j.out.Kind == "" && j.Group.Attached() {
+		content = "volumes"
+	}
+	return "group " + j.name + " was " + how + ", and nothing protects its " + content
+}
+
 func (j *judgement) volumesText(names []string) string {
 	if j.out.Kind != "" {
 		return api.ShortList(names, describe.NamesMax)

@@ -69,9 +69,9 @@ func (j *judgement) checkPlace() bool {
 	case e.Holder != "", !e.FailedOver && j.Standby == api.StandbyNone:
 		j.add(finding{effect: retired, text: e.Text()})
 	case e.FailedOver:
-		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was failed over, and nothing protects its machines", e.Action())
+		j.report(unprotected, api.RuleUnprotected, j.leftText("failed over"), e.Action())
 	default:
-		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was cut over, and nothing protects its machines",
+		j.report(unprotected, api.RuleUnprotected, j.leftText("cut over"),
 			api.Steps(e.Action(), api.Step("if they need no protection from Weir"+onGateway(j.Group), "weir migrate close "+shell.Word(j.Group.Name))))
 	}
 
@@ -121,7 +121,7 @@ func (j *judgement) checkReplication() bool {
 			text:   api.MissedGateway{g}.Text(),
 			action: api.MissedGateway{g}.Action(j.Plans),
 			next:   j.failoverCommand(),
-			nextAt: "a node, if the machine's site is lost",
+			nextAt: "a node, if the home site is lost",
 		})
 	} else if j.out.Kind != "" && j.Cluster.GetHeadTime() == 0 && g.Committed.End == 0 {
 		j.addFirstCopy()

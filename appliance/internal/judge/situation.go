@@ -41,6 +41,9 @@ func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situati
 		w.hostLost()
 	case api.SiteFailingOver:
 		w.Text = sentence("the failover of plan " + w.Plan + " is starting machines at the standby site")
+		if w.onlyVolumes() {
+			w.Text = sentence("the failover of plan " + w.Plan + " is moving volumes to the standby site")
+		}
 		run := v.plan(w.Plan).Active
 		w.step(api.StepWait, "Show progress", planPage(w.Plan)+"/runs/"+url.PathEscape(run.ID), "recovery", "report", w.Plan)
 		if run.Obstacle != "" {
@@ -50,6 +53,11 @@ func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situati
 	case api.SiteNotStarted:
 		w.Level, w.Text = "error", sentence(w.machines("was", "were")+" failed over, but did not start or failed a check")
 		w.Advice = "The report of plan " + w.Plan + " shows the cause, if the plan has run. Remove the cause, and repeat the failover. Machines that already run are left alone."
+		if w.onlyVolumes() {
+			w.Text = sentence(w.machines("was", "were") + " failed over, but no gateway serves the volumes yet")
+			w.Advice = "The report of plan " + w.Plan + " shows the cause, if the plan has run. " +
+				"Remove the cause, and repeat the failover."
+		}
 		w.failOver("Repeat the failover")
 	case api.SiteFailedOver:
 		w.Text = sentence("the failover has finished, and " + w.machines("is", "are") + " at the standby site")
@@ -85,7 +93,13 @@ func (w *wording) hostLost() {
 		}
 	}
 
-	w.Advice = "Check the power and the network, including the link of the standby site. If the machines are down and will not return soon, fail over."
+	lost := "the machines are"
+	if w.onlyVolumes() {
+		lost = "the home site is"
+	}
+
+	w.Advice = "Check the power and the network, including the link of the standby site. " +
+		"If " + lost + " down and will not return soon, fail over."
 	if !oldest.IsZero() {
 		w.Advice += " Data written after " + api.TimeText(oldest) + " may then be lost."
 	}
@@ -144,7 +158,7 @@ func (w *wording) failBack(step api.SiteStep, label string) {
 		w.step(step, "See how to fail back", "", "status")
 		w.Advice += " Start the failback at " + first.Live.Where() + "."
 	case w.Plan == "":
-		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Name), "failback", first.Name)
+		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Name), "failback", w.site.commandName(first))
 	case slices.ContainsFunc(w.site.Members, func(m Member) bool { return m.Plan == w.Plan && m.Away && !slices.Contains(w.Hosts, m.Home.Gateway) }):
 		args, query := w.selection()
 		w.step(step, label, "/failback"+query, append([]string{"failback"}, args...)...)
@@ -159,6 +173,9 @@ func (w *wording) failBack(step api.SiteStep, label string) {
 func (w *wording) standbyAdvice() (text string) {
 	if slices.ContainsFunc(w.members, func(m Member) bool { return m.Live.Domain == "" && m.Protector == "" }) {
 		text = "Start the machines that no plan has started. "
+		if w.onlyVolumes() {
+			text = "Repeat the failover for the volumes that no gateway serves. "
+		}
 	}
 	if exposed := slices.DeleteFunc(slices.Clone(w.members), func(m Member) bool { return m.Protector != "" }); len(exposed) > 0 {
 		text += sentence(w.site.about("", "", exposed).machines("is", "are")+" not protected there yet; if that lasts, check that a gateway runs on the standby host") + " "
@@ -188,6 +205,9 @@ func (w *wording) failingBack(r api.FailbackRun) {
 		}
 	case r.Stage == api.StageHeld:
 		w.Text, w.Step, w.Label, w.Command = sentence(name+" is ready to restart the machines at home"), api.StepFailBack, "Finish the failback", r.Command()
+		if r.OnlyVolumes() {
+			w.Text = sentence(name + " is ready to serve the volumes at home")
+		}
 		w.atNode(r.Node)
 	default:
 		w.Text = sentence(name + " is " + r.Text())
@@ -212,10 +232,10 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w.step(api.StepRepair, "Show the cluster", "/cluster", "doctor")
 	case len(atRisk) > 0:
 		w = v.about(api.SiteAtRisk, "warning", atRisk)
-		w.Text, w.Advice = sentence(w.machines("needs", "need")+" attention"), sentence("machine "+atRisk[0].Name+": "+atRisk[0].Reason)
+		w.Text, w.Advice = sentence(w.machines("needs", "need")+" attention"), v.reasonOf(atRisk[0])
 		w.step(api.StepRepair, "Show the problem", "/machines/"+url.PathEscape(atRisk[0].Name), "machine", "show", atRisk[0].Name)
 		if atRisk[0].Kind == "" {
-			w.step(api.StepRepair, "Show the problem", "/groups/"+atRisk[0].GroupID, "group", "show", atRisk[0].Group)
+			w.step(api.StepRepair, "Show the problem", "/groups/"+atRisk[0].GroupID, "group", "show", v.groupName(atRisk[0]))
 		}
 	case len(copying) > 0:
 		w = v.about(api.SiteCopying, "info", copying)
@@ -227,7 +247,7 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w.step(api.StepRepair, "Show the problem", "/events", "alert", "list")
 	case len(unknown) > 0:
 		w = v.about(api.SiteUnknown, "warning", unknown)
-		w.Text, w.Advice = sentence("it is not known whether "+w.machines("is", "are")+" protected"), sentence("machine "+unknown[0].Name+": "+unknown[0].Reason)
+		w.Text, w.Advice = sentence("it is not known whether "+w.machines("is", "are")+" protected"), v.reasonOf(unknown[0])
 	case len(moved) > 0:
 		w = v.about(api.SiteMoved, "info", moved)
 		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."
@@ -304,6 +324,52 @@ func (w *wording) machines(singular, plural string) string {
 		name = g.Title()
 	}
 	return noun + " " + name + " " + singular
+}
+
+// reasonOf returns a sentence with the reason for a member's state.
+func (v SiteVerdict) reasonOf(m Member) string {
+	if m.Kind == "" {
+		return sentence("group " + v.groupName(m) + ": " + m.Reason)
+	}
+	return sentence("machine " + m.Name + ": " + m.Reason)
+}
+
+// groupName returns the name of a member's group for a sentence or a command.
+func (v SiteVerdict) groupName(m Member) string {
+	g, err := v.status.Group(m.GroupID)
+	if err != nil { // a gateway does not have the groups of other hosts
+		return m.Group
+	}
+	return v.status.NameOf(g)
+}
+
+// commandName returns the name of a machine, or that of a group of attached volumes.
+func (v SiteVerdict) commandName(m Member) string {
+	if m.Kind == "" {
+		return v.groupName(m)
+	}
+	return m.Name
+}
+
+// MemberList returns a line with the machines among the members, and one with the attached volumes.
+// Each has at most limit names, and is left out if it has none.
+func (v SiteVerdict) MemberList(members []Member, limit int) string {
+	var machines, volumes, lines []string
+	for _, m := range members {
+		if g, err := v.status.Group(m.GroupID); err == nil && m.Kind == "" {
+			volumes = append(volumes, g.Volumes...)
+		} else {
+			machines = append(machines, m.Name)
+		}
+	}
+
+	if len(machines) > 0 {
+		lines = append(lines, "Machines: "+api.ShortList(machines, limit))
+	}
+	if len(volumes) > 0 {
+		lines = append(lines, "Volumes: "+api.ShortList(volumes, limit))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // onlyVolumes reports whether all members are groups of attached volumes that no plan boots.

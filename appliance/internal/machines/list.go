@@ -72,6 +72,9 @@ func (s *Service) matching(items []api.MachineStatus, name string) []api.Machine
 		func(m api.MachineStatus) bool {
 			return m.GroupID == name || m.Group == name || m.Group == s.proc.CertName+"/"+name
 		},
+		func(m api.MachineStatus) bool {
+			return m.GroupID == describe.UUID(describe.FindServed(s.cluster.KnownGroups(), name).GetGroup())
+		},
 	} {
 		if i := slices.IndexFunc(items, matches); i >= 0 {
 			return items[i : i+1]

@@ -95,6 +95,9 @@ func (a *Alerter) Evaluate(now time.Time) {
 	st, site := a.overview.judgedStatus()
 	f := a.facts(now, st)
 	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
+	for i := range seen {
+		useHomeNames(a.proc.EventLog.HomeNames(), &seen[i].Text, &seen[i].Action)
+	}
 	if a.proc.OnAppliance() {
 		for i, o := range seen {
 			seen[i].Action = noshell.Advice(o.Rule, o.Action)

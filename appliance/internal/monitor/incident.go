@@ -96,14 +96,14 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled || was == api.SiteHostBack):
 			s.Text = "The failback has finished. " + s.Text
 		case stage == api.SiteHostBack && (was == api.SiteFailingBack || was == api.SiteFailbackStalled):
-			s.Text = "The failback has not returned every machine. " + s.Text
+			s.Text = "The failback has not brought everything home. " + s.Text
 		case stage == api.SiteHostBack && was == api.SiteFailedOver: // the nodes may see the hosts return in different steps
 			state = string(stage)
 		case stage == api.SiteHostBack && (was == "" || was == api.SiteHostLost):
 			s.Text = "The failover has finished. " + s.Text
 		}
 
-		out = append(out, alerts.Letter(st.Node, now, "site", state, s.Text, situationMail(s, overall, st)))
+		out = append(out, alerts.Letter(st.Node, now, "site", state, s.Text, situationMail(s, site.MemberList(members, namesInMail), overall, st)))
 		for _, id := range ids {
 			l.announced[id] = alerts.Announced{Stage: stage, At: now}
 		}
@@ -154,11 +154,11 @@ func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all [
 	return age >= stageSettles
 }
 
-// situationMail returns the text of the mail about s. overall is the sentence about the whole site,
-// or "" to omit it.
-func situationMail(s api.Situation, overall string, st *api.Status) string {
+// situationMail returns the text of the mail about s. members lists the machines and volumes that
+// it concerns. overall is the sentence about the whole site, or "" to omit it.
+func situationMail(s api.Situation, members, overall string, st *api.Status) string {
 	page := strings.TrimSuffix(st.Addresses.Page, "/")
-	parts := []string{s.Text, "Machines: " + api.ShortList(s.Machines, namesInMail), s.Advice}
+	parts := []string{s.Text, members, s.Advice}
 	if overall != "" {
 		parts = append(parts, "The site as a whole: "+overall)
 	}

@@ -136,6 +136,11 @@ func (a *Alerter) mailReport(now time.Time) {
 		return
 	}
 
+	st := a.overview.Status()
+	for i, m := range r.Machines {
+		r.Machines[i].Name = st.TitleOf(m.Name)
+	}
+
 	text := sitereport.Text(r)
 	if page := a.proc.Addresses().Page; page != "" {
 		text += "\n" + api.Step("The current report", strings.TrimSuffix(page, "/")+"/report") + "\n"

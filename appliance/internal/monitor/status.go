@@ -141,6 +141,7 @@ func (s *Overview) health(st *api.Status) api.Health {
 		}
 	}
 
+	useHomeNames(s.proc.EventLog.HomeNames(), &h.Reason, &h.Action)
 	return h
 }
 
@@ -304,7 +305,7 @@ func (s *Overview) gatherStatus() api.Status {
 			g, volumes := entry.Describe()
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
-		markServed(st.Groups, seen)
+		markServed(st.Groups, s.cluster.KnownGroups())
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
 	} else {
 		s.judgeAtNode(&st, seen, disks)
@@ -312,6 +313,7 @@ func (s *Overview) gatherStatus() api.Status {
 	}
 
 	countStalled(st.Groups, disks)
+	useHomeNamesInGroups(s.proc.EventLog.HomeNames(), st.Groups)
 	st.Health = s.health(&st)
 
 	if s.proc.HasGateway() && len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
@@ -414,9 +416,9 @@ func (s *Overview) contactHealth(st *api.Status) api.Health {
 }
 
 // markServed names the homes of those groups of a gateway that it serves at the standby site.
-func markServed(groups []api.Group, seen *rpc.StatusReply) {
+func markServed(groups []api.Group, known []*rpc.GroupStatus) {
 	homes := make(map[string]string)
-	for _, g := range seen.GetGroups() {
+	for _, g := range known {
 		if describe.Served(g) {
 			homes[describe.UUID(g.GetGroup())] = describe.HomeName(g)
 		}

@@ -402,7 +402,9 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 	}
 
 	end := ident.Seq(p.GetPoint().GetEnd())
-	g.Event("info", "snapshot.named", fmt.Sprintf("point %d is now called %q; its name was %q", end, name, p.GetName()))
+	taken := api.TimeText(describe.Snapshot(g.Name, p, false).Time)
+	g.Event("info", "snapshot.named",
+		fmt.Sprintf("the point of %s is now called %q; its name was %q", taken, name, p.GetName()))
 	if err := g.SetLifetime(name, end, life); err != nil {
 		return err
 	}

@@ -77,7 +77,7 @@ func (a *Adder) run(ctx context.Context) {
 		}
 
 		if a.m.opt.ReadOnly() {
-			a.m.opt.Event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a machine may be running on it", d.Place))
+			a.m.opt.Event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: it may be in use", d.Place))
 			a.note(d, nil)
 			continue
 		}

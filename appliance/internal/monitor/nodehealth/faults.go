@@ -49,7 +49,7 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 				Kind:   api.FaultNodeDown,
 				Node:   name,
 				Reason: "provider node " + name + " is unreachable",
-				Action: api.Step("start it again; if its machine is lost, run on a provider node", "weir cluster replace "+shell.Word(name)),
+				Action: api.Step("start it again; if its computer is lost, run on a provider node", "weir cluster replace "+shell.Word(name)),
 			})
 		}
 	}
@@ -106,7 +106,7 @@ func Removed(role api.Role, node string) api.Health {
 	return api.Health{
 		State:  api.HealthFailed,
 		Reason: reason,
-		Action: api.Steps(api.Step("stop it; to use the machine again, empty its data directory and create a token on a member", "weir cluster token"),
-			api.Step("then join from this machine", "weir cluster join TOKEN")),
+		Action: api.Steps(api.Step("stop it; to use the computer again, empty its data directory and create a token on a member", "weir cluster token"),
+			api.Step("then join from this computer", "weir cluster join TOKEN")),
 	}
 }

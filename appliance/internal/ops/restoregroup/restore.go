@@ -408,8 +408,7 @@ func (r *restorer) continueOnDisks(
 	}
 
 	if len(done.Unverified) == 0 {
-		summary = fmt.Sprintf("continues on its disks after point %s; "+
-			"reads are checked against the hashes of the point that they hold", done.Point)
+		summary = "continues on its disks; reads are checked against the hashes of the point that they hold"
 		return done.Filled, summary, nil
 	}
 

@@ -158,7 +158,10 @@ func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*out
 
 // Print prints v as JSON if --json is set, and otherwise runs show.
 func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
-	return output.Print(c, r.JSON, v, show)
+	return output.Print(c, r.JSON, v, func(p *output.Printer) {
+		p.Status = r.lazyStatus(c, v)
+		show(p)
+	})
 }
 
 // Warn prints a line to standard error, unless --json is set, because scripts may read both streams

@@ -74,7 +74,7 @@ func showPlacement(p *output.Printer, v api.Placement) {
 	p.Line("%d of %d groups are moving; each group should be on %d nodes", len(v.Moving), v.Groups, v.Replicas)
 	p.Row("GROUP", "ON", "JOINING")
 	for _, g := range v.Moving {
-		p.Row(g.Name, output.OrDash(strings.Join(g.Replicas, ",")), output.OrDash(strings.Join(g.Joining, ",")))
+		p.Row(p.Group(g.Name), output.OrDash(strings.Join(g.Replicas, ",")), output.OrDash(strings.Join(g.Joining, ",")))
 	}
 }
 

@@ -25,7 +25,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
 		Short: "Manage groups of volumes, their settings, and recovery from a read-only state",
-		Long: "A group holds the volumes of one machine, or of several that belong together. They share the order of writes, the\n" +
+		Long: "A group holds the volumes of one host or machine, or of several that belong together. They share the order of writes, the\n" +
 			"recovery points and the settings, and they move together. If there are several groups, a command must name one.\n\n" +
 			"A group becomes read-only when its history has diverged from the cluster's: another gateway has taken it over, the\n" +
 			"gateway's data directory is new or was restored from a backup, or the cluster is a different one. You then choose:\n\n" +
@@ -151,7 +151,7 @@ func groupWeight(r *cli.Remote) *cobra.Command {
 				return api.Group{}, api.Advise(fmt.Errorf("%w: the weight %q is not a number", exit.ErrUsage, args[0]), "usage: %s", c.UseLine())
 			}
 			return changeGroup(c, d, args[1:], api.GroupChange{Weight: &w})
-		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", g.Name, g.Weight) }),
+		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", p.Group(g.Name), g.Weight) }),
 	}
 }
 

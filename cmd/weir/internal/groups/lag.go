@@ -26,7 +26,7 @@ func groupLag(r *cli.Remote) *cobra.Command {
 }
 
 func showLag(p *output.Printer, l api.Lag) {
-	p.Line("group %s: lag %s, bottleneck %s", l.Group, output.Lag(l.LagSeconds), l.Bottleneck)
+	p.Line("group %s: lag %s, bottleneck %s", p.Group(l.Group), output.Lag(l.LagSeconds), l.Bottleneck)
 	p.Line("%s", l.Reason)
 	render.Advice(p, "do: ", l.Action)
 

@@ -97,7 +97,7 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 
 			return d.SetQuota(c.Context(), args[0], in)
 		}, func(p *output.Printer, q api.Quota) {
-			p.Line("group %s: %s", q.Group, render.QuotaText(q))
+			p.Line("group %s: %s", p.Group(q.Group), render.QuotaText(q))
 			for _, v := range former {
 				p.Line("  %s", v.text)
 				render.Advice(p, "    ", api.Step("to list them", "weir snapshot list "+shell.Word(v.name)))
@@ -164,10 +164,10 @@ func groupLimit(r *cli.Remote) *cobra.Command {
 
 func showLimit(p *output.Printer, g api.Group) {
 	if g.Limit == nil {
-		p.Line("group %s: no bandwidth limit", g.Name)
+		p.Line("group %s: no bandwidth limit", p.Group(g.Name))
 		return
 	}
-	p.Line("group %s: %s", g.Name, render.LimitText(g.Limit))
+	p.Line("group %s: %s", p.Group(g.Name), render.LimitText(g.Limit))
 	p.Line("  schedule: %s", g.Limit.Schedule)
 }
 
@@ -213,10 +213,10 @@ func groupObjective(r *cli.Remote) *cobra.Command {
 			return changeGroup(c, d, args[1:], api.GroupChange{Objective: &seconds})
 		}, func(p *output.Printer, g api.Group) {
 			if g.ObjectiveSeconds == 0 {
-				p.Line("group %s: no objective", g.Name)
+				p.Line("group %s: no objective", p.Group(g.Name))
 				return
 			}
-			p.Line("group %s: recovery point objective %s", g.Name, output.Lag(g.ObjectiveSeconds))
+			p.Line("group %s: recovery point objective %s", p.Group(g.Name), output.Lag(g.ObjectiveSeconds))
 		}),
 	}
 }

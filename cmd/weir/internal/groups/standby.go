@@ -21,7 +21,7 @@ func groupStandby(r *cli.Remote) *cobra.Command {
 		Long: "A volume that lacks a required standby disk makes the status degraded on both sites. Run this on the gateway.\n\n" +
 			"  auto      required if the group has had a standby disk, or any group of the gateway has one (the default)\n" +
 			"  required  always required\n" +
-			"  none      recovery points are enough; after a cutover, the group's machines need no protection from Weir\n\n" +
+			"  none      recovery points are enough; after a cutover, the group needs no protection from Weir\n\n" +
 			"Each call replaces the list of exceptions. A failover continues without the excepted volumes.",
 		Example: "  weir group standby none scratch\n  weir group standby required shop --except swap",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
@@ -41,5 +41,5 @@ func showStandby(p *output.Printer, g api.Group) {
 	if len(g.Standby.Except) > 0 {
 		text += ", except for " + strings.Join(g.Standby.Except, ", ")
 	}
-	p.Line("group %s: %s (%s)", g.Name, text, g.Standby.Mode)
+	p.Line("group %s: %s (%s)", p.Group(g.Name), text, g.Standby.Mode)
 }

@@ -63,7 +63,7 @@ func DoctorCommand() *cobra.Command {
 				return err
 			}
 			if worst := doctor.Worst(found); worst == doctor.Error || strict && worst == doctor.Warning {
-				return errors.New("something is wrong with this machine")
+				return errors.New("something is wrong with this computer")
 			}
 			return nil
 		},

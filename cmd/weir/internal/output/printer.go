@@ -30,7 +30,7 @@ func Print(c *cobra.Command, asJSON bool, v any, show func(*Printer)) error {
 
 // Text runs show with a printer that writes to out.
 func Text(out io.Writer, show func(*Printer)) error {
-	p := &Printer{tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)}
+	p := &Printer{w: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)}
 	show(p)
 	return p.w.Flush()
 }
@@ -38,6 +38,17 @@ func Text(out io.Writer, show func(*Printer)) error {
 // Printer writes text with aligned columns and escaped control characters.
 type Printer struct {
 	w *tabwriter.Writer
+
+	// Status returns the status of the daemon whose answer is printed. It may be nil.
+	Status func() api.Status
+}
+
+// Group returns the name under which users know a group, given the name in a daemon's answer.
+func (p *Printer) Group(name string) string {
+	if p.Status == nil {
+		return name
+	}
+	return p.Status().TitleOf(name)
 }
 
 // Line writes a formatted line. Tabs in it separate columns. If the line is a message with

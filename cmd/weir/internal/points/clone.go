@@ -188,6 +188,6 @@ func showPins(p *output.Printer, list []api.Pin) {
 	}
 	p.Row("PIN", "GROUP", "POINT", "OWNER", "FOR")
 	for _, x := range list {
-		p.Row(x.ID, x.Group, fmt.Sprint(x.Point.End), x.Owner, x.Note)
+		p.Row(x.ID, p.Group(x.Group), fmt.Sprint(x.Point.End), x.Owner, x.Note)
 	}
 }

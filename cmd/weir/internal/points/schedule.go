@@ -124,12 +124,12 @@ func showSchedules(p *output.Printer, list []api.Schedule) {
 			hooks = "yes"
 		}
 
-		p.Row(s.Group, s.Name, strings.TrimSpace(when+" "+s.Zone), durationText(s.ExpireSeconds), hooks, output.Time(s.Next), output.OrDash(s.Last))
+		p.Row(p.Group(s.Group), s.Name, strings.TrimSpace(when+" "+s.Zone), durationText(s.ExpireSeconds), hooks, output.Time(s.Next), output.OrDash(s.Last))
 	}
 
 	for _, s := range list {
 		if s.Error != "" {
-			p.Line("schedule %s of group %s has failed: %s", s.Name, s.Group, s.Error)
+			p.Line("schedule %s of group %s has failed: %s", s.Name, p.Group(s.Group), s.Error)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 			volumes = append(volumes, v.Name)
 		}
 
-		p.Row(s.Group, name, s.Point.End, output.Time(s.Time), keptBy(s), strings.Join(volumes, ", "))
+		p.Row(p.Group(s.Group), name, s.Point.End, output.Time(s.Time), keptBy(s), strings.Join(volumes, ", "))
 	}
 }
 

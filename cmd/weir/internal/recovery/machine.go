@@ -68,18 +68,18 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 		} else if !m.LastRound.IsZero() && !m.Away {
 			loss = "all since " + output.Time(m.LastRound)
 		}
-		p.Row(m.Title(), m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill), output.OrDash(m.Operation))
+		p.Row(listedName(p, m), m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill), output.OrDash(m.Operation))
 	}
 
 	advised := map[string]bool{} // the machines of a plan share their command
 	for _, m := range list.Items {
 		if m.Reason != "" && (m.Next == "" || !advised[m.Next+m.NextAt]) {
 			advised[m.Next+m.NextAt] = true
-			p.Line("\n%s: %s", m.Name, m.Reason)
+			p.Line("\n%s: %s", p.Group(m.Name), m.Reason)
 			showNextCommand(p, m)
 		}
 		for _, problem := range m.OtherProblems() {
-			p.Line("%s: %s", m.Name, problem.Text)
+			p.Line("%s: %s", p.Group(m.Name), problem.Text)
 		}
 	}
 
@@ -97,6 +97,15 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 	}
 }
 
+// listedName returns the title of a machine, or that of a group of attached volumes, which is listed
+// with the machines while it is at the standby site.
+func listedName(p *output.Printer, m api.MachineStatus) string {
+	if m.Kind == "" {
+		return p.Group(m.Name)
+	}
+	return m.Title()
+}
+
 func showNextCommand(p *output.Printer, m api.MachineStatus) {
 	if m.Next != "" {
 		render.Advice(p, "", api.Step("next, run at "+m.NextAt, m.Next))
@@ -104,7 +113,7 @@ func showNextCommand(p *output.Printer, m api.MachineStatus) {
 }
 
 func showMachineStatus(p *output.Printer, m api.MachineStatus) {
-	p.Row("machine", m.Title())
+	p.Row("machine", listedName(p, m))
 	p.Row("state", m.State)
 	if m.Reason != "" {
 		p.Line("reason\t%s", m.Reason)
@@ -116,7 +125,7 @@ func showMachineStatus(p *output.Printer, m api.MachineStatus) {
 		p.Row("power", m.Power)
 	}
 
-	p.Row("group", m.Group)
+	p.Row("group", p.Group(m.Group))
 	showPlace(p, "live place", m.Live)
 	if m.Away {
 		showPlace(p, "home", m.Home)

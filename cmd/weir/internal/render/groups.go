@@ -14,7 +14,7 @@ import (
 
 // GroupStatus prints a group's replication state for weir status.
 func GroupStatus(p *output.Printer, g api.Group) {
-	p.Line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
+	p.Line("\ngroup %s: replication %s, point %d, lag %s", g.Title(), g.Replication, g.Committed.End, groupLagText(g))
 
 	if g.Gateway != nil {
 		p.Line("  %s", g.ContactText())
@@ -164,7 +164,7 @@ func waitingText(g api.Group) string {
 
 // GroupDetails prints a group's settings, its branches and the decisions that are open.
 func GroupDetails(p *output.Printer, g api.Group) {
-	p.Row("group", g.FullName(), g.ID)
+	p.Row("group", g.Title(), g.ID)
 	p.Row("replication", g.Replication, g.Error)
 	p.Row("committed", g.Committed.End, g.Committed.Timeline)
 
@@ -260,7 +260,7 @@ func GroupTable(p *output.Printer, all []api.Glance) {
 		if g.LagUnknown {
 			late = "not known"
 		}
-		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing.Label(), late, len(g.Volumes), oldestPointAge(g.Kept), g.Recovery.StandbyText(), output.OrDash(g.Why))
+		p.Row(cmp.Or(g.Title(), g.ID), g.Standing.Label(), late, len(g.Volumes), oldestPointAge(g.Kept), g.Recovery.StandbyText(), output.OrDash(g.Why))
 	}
 }
 

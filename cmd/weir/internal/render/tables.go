@@ -32,7 +32,7 @@ func Volumes(p *output.Printer, list []api.Volume) {
 		if v.GroupID != "" && v.Writes == "" { // at a provider, which sees no hosts
 			written, read = "-", "-"
 		}
-		row(v.Name, v.Group, output.Size(v.Size), written, read, classesText(v.Chunks))
+		row(v.Name, p.Group(v.Group), output.Size(v.Size), written, read, classesText(v.Chunks))
 	}
 }
 
@@ -74,14 +74,14 @@ func Disks(p *output.Printer, list []api.Disk) {
 		return
 	}
 
-	p.Row("DISK", "VOLUME", "PLACE", "STATE", "POINT", "ID")
+	p.Row("DISK", "VOLUME", "PLACE", "STATE", "DATA OF", "ID")
 
 	for _, d := range list {
 		state := d.State
 		if d.Behind {
 			state += ", lagging"
 		}
-		p.Row(d.Kind, d.Volume, d.Node+":"+d.Place, state, d.Point.End, d.ID)
+		p.Row(d.Kind, d.Volume, d.Node+":"+d.Place, state, pointText(d.Point), d.ID)
 		if d.Error != "" {
 			p.Line("  %s", d.Error)
 		}
@@ -89,6 +89,14 @@ func Disks(p *output.Printer, list []api.Disk) {
 			p.Line("  changed by another program: %d bytes at %d", r.Len, r.Off)
 		}
 	}
+}
+
+// pointText returns the time of a recovery point, or its number if the daemon reports no time.
+func pointText(p api.Point) string {
+	if p.Time.IsZero() && p.End > 0 {
+		return fmt.Sprint("point ", p.End)
+	}
+	return output.Time(p.Time)
 }
 
 // Nodes prints a table of the nodes of a cluster.

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,10 @@ import (
 func ReportCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := cli.FromCall(r, calls.GetSiteReport, &calls.None{}, func(p *output.Printer, report api.SiteReport) {
+		report.Machines = slices.Clone(report.Machines)
+		for i, m := range report.Machines {
+			report.Machines[i].Name = p.Group(m.Name)
+		}
 		for line := range strings.Lines(sitereport.Text(report)) {
 			p.Line("%s", strings.TrimSuffix(line, "\n"))
 		}

@@ -159,7 +159,7 @@ func deletedSection(s api.Status) section {
 		lines: renderLines(func(p *output.Printer) {
 			for _, g := range s.Groups {
 				for _, v := range g.DeletedVolumes {
-					p.Line("group %s: %s", g.Name, v.Text())
+					p.Line("group %s: %s", g.Title(), v.Text())
 				}
 			}
 		}),

@@ -213,7 +213,7 @@ func listVolumes(p *output.Printer, s api.Status) {
 		if s.Role == api.RoleProvider { // it sees no hosts
 			written, read = "-", "-"
 		}
-		p.Row(v.Name, v.Group, output.Size(v.Size), written, read, cmp.Or(strings.Join(standby[v.ID], ", "), none))
+		p.Row(v.Name, s.TitleOf(v.Group), output.Size(v.Size), written, read, cmp.Or(strings.Join(standby[v.ID], ", "), none))
 	}
 }
 
@@ -246,7 +246,7 @@ func nextStep(s api.Status) string {
 	optedOut := slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.Has(v) && g.Standby.Mode == api.StandbyNone })
 	switch {
 	case len(s.Disks) == 0 && !optedOut:
-		return api.Step("add a standby disk, from which a machine can start after a failover", "weir disk add "+shell.Word(v.Name)+" raw /path/to/disk.img")
+		return api.Step("add a standby disk, which is ready for use at once after a failover", "weir disk add "+shell.Word(v.Name)+" raw /path/to/disk.img")
 	case !slices.ContainsFunc(s.Volumes, func(v api.Volume) bool { return v.Host != (api.HostCounters{}) }):
 		return api.Step("no host has used a volume since the start; to see how to attach one", "weir volume attach "+shell.Word(v.Name))
 	}

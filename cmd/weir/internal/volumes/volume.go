@@ -180,7 +180,7 @@ func parseNewVolume(c *cobra.Command, arg string) (group, name string, err error
 func showVolume(p *output.Printer, v api.Volume) {
 	p.Row("volume", v.Name)
 	p.Row("id", v.ID)
-	p.Row("group", v.Group)
+	p.Row("group", p.Group(v.Group))
 
 	if v.MovingTo != "" {
 		p.Row("moving to", v.MovingTo)

@@ -15,7 +15,7 @@ func (r *Reverter) checkConfirmed(q Request, items []item) error {
 	if q.Yes {
 		return nil
 	}
-	return cmp.Or(r.checkNamesakes(items), r.checkPendingSnapshots(q), r.checkOtherVolumes(items))
+	return api.At("yes", cmp.Or(r.checkNamesakes(items), r.checkPendingSnapshots(q), r.checkOtherVolumes(items)))
 }
 
 // checkNamesakes refuses to fill a volume with the content of an earlier volume of the same name,
