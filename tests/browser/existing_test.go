@@ -22,7 +22,8 @@ func TestExistingDisks(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 
-	d := start(t, ctx, "up", "up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0")
+	d := start(t, ctx, "up", "up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0",
+		"--disk-places", t.TempDir())
 	facts := map[string]any{"base": "http://" + d.Addresses.Admin, "setup": setupURL(t, d), "nbd": d.Addresses.NBD}
 	content := make([]byte, 24<<20)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(content)
@@ -37,9 +38,14 @@ func TestExistingDisks(t *testing.T) {
 
 	facts["export"] = serveNBD(t, filepath.Join(dir, "busy"))
 	limit := func(rate string) {
-		if _, err := harness.Run(ctx, weirBinary, "group", "limit", rate, "--data", d.Data); err != nil {
+		if _, err := harness.Run(ctx, weirBinary, "group", "limit", rate, "old", "--data", d.Data); err != nil {
 			t.Error(err)
 		}
+	}
+
+	// The form uses an empty group that has the name of the volume.
+	if _, err := harness.Run(ctx, weirBinary, "group", "create", "old", "--data", d.Data); err != nil {
+		t.Fatal(err)
 	}
 
 	limit("512kbit") // the first sync takes more than six minutes

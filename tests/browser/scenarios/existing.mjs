@@ -37,6 +37,8 @@ await scenario(async () => {
     await accessible(page, "first-sync");
     await ask("lift the limit");
     await page.locator(".firstsync").waitFor({ state: "detached" });
+    await sees(page, "#state", "Protected by recovery points and a standby disk");
+    if ((await status()).volumes[0].group !== "old") throw new Error("the volume is not in its own group");
   });
 
   await step("a failed import leaves no group", page, async () => {
@@ -46,7 +48,7 @@ await scenario(async () => {
     await page.locator("#hosts").fill("127.0.0.0/8\n10.1.0.0/16,ro");
     await press("Import volume");
     await sees(page, "[role=alert]", "absent");
-    if ((await status()).groups.length !== 1) throw new Error("the new group remains");
+    if ((await status()).groups.length !== 2) throw new Error("the new group remains");
     await accessible(page, "import");
   });
 
@@ -54,6 +56,7 @@ await scenario(async () => {
     await page.locator("#source").fill(`nbd://${facts.export}/disk`);
     await press("Import volume");
     await page.waitForURL("**/volumes/copy");
+    await sees(page, "#state", "Protected by recovery points and a standby disk");
     const volume = (await status()).volumes.find((v) => v.name === "copy");
     if (volume.group !== "copy") throw new Error("its group is " + volume.group);
     if ((await run("qemu-img", "info", volume.attach.iscsi).done).code === 0) throw new Error("it is open without a secret");

@@ -53,7 +53,7 @@ await scenario(async () => {
   await step("a group that was cut over is unprotected", page, async () => {
     await atGateway("migrate", "start", "erp");
     await atGateway("migrate", "cutover", "erp");
-    await banner("gw/erp was cut over, and nothing protects its machines; 2 more groups are at risk", "gw/erp");
+    await banner("gw/erp was cut over, and nothing protects its volumes; 2 more groups are at risk", "gw/erp");
     await accessible(page, "overview-at-risk");
   });
 

@@ -11,7 +11,7 @@ await scenario(async () => {
     await sees(page, "#fleet tbody tr", /mail.*Moving/);
     await accessible(page, "overview");
     await follow("1 moving");
-    await sees(page, "#groups", "1 of 4 groups match");
+    await sees(page, "#groups", "1 of 3 groups match");
   });
 
   await step("a group is made, and a volume in it", page, async () => {

@@ -130,12 +130,28 @@ export async function plain(page) {
   if (found) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
 }
 
+// named checks that a page of a site with only volumes calls everything by the name that its user knows, also in commands and closed details.
+// Only the pages that protect or boot a machine, and the list of alert rules, may speak of machines.
+export async function named(page) {
+  const text = await page.evaluate(() => {
+    const main = document.querySelector("main").cloneNode(true);
+    main.querySelector('[aria-label="Rules"]')?.remove();
+    return main.textContent;
+  });
+  const path = new URL(page.url()).pathname;
+  const internals = [/\w-main\b/, /([Gg]roup|weir .*) [0-9a-f]{8}-[0-9a-f]{4}-/];
+  if (path !== "/audit") internals.push(/\b(verify|repair|diff|import|export|move|fill|find|failover|assemble)[A-Z][a-z]+\b,/);
+  if (!/^\/(machines|protect|enroll|plan-editor|failover|report|audit)/.test(path)) internals.push(/\bmachines?\b/i);
+  const found = text.split("\n").filter((line) => internals.some((internal) => internal.test(line)));
+  if (found.length) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
+}
+
 // allPlain checks every page that a user reaches without opening the details or the manual.
-export async function allPlain(page) {
+export async function allPlain(page, check = plain) {
   const start = page.url(), pages = new Map([["/", new URL("/", start).href]]);
   for (const address of pages.values()) {
     await page.goto(address);
-    await plain(page);
+    await check(page);
     const links = await page.locator(":is(header, main) a:not([download])").evaluateAll((all) =>
       all.filter((a) => a.checkVisibility() && a.origin === location.origin && !a.text.startsWith("Details")).map((a) => [a.pathname, a.href]));
     for (const [path, href] of links) if (!pages.has(path) && !/^\/(api|manual)\b/.test(path)) pages.set(path, href);

@@ -19,7 +19,6 @@ await scenario(async () => {
     await page.goto("/volumes");
     await page.locator("#name").fill("web");
     await page.locator("#size").fill("8 MiB");
-    await page.locator("#group").selectOption("");
     await page.locator("#hosts").fill("10.0.0.300");
     await refused("p:has(#hosts)", "want an address");
     await accessible(page, "form");

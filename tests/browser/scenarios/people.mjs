@@ -40,7 +40,7 @@ await scenario(async () => {
     await tabTo(page, "Windows");
     await page.keyboard.press("Enter");
     await sees(page, "#attach-windows", "Connect-IscsiTarget");
-    await page.goto("/groups/main");
+    await page.goto("/groups/keys");
     await tabTo(page, "Snapshot name");
     await page.keyboard.type("by-keyboard");
     await page.keyboard.press("Enter");
@@ -51,7 +51,7 @@ await scenario(async () => {
   });
 
   await step("every page that no other scenario looks at is accessible", page, async () => {
-    for (const path of ["/groups", "/cluster", "/migrations", "/groups/main/migration", "/jobs", "/events", "/audit", "/settings", "/volumes/none"]) {
+    for (const path of ["/groups", "/cluster", "/migrations", "/groups/keys/migration", "/jobs", "/events", "/audit", "/settings", "/volumes/none"]) {
       await page.goto(path);
       await page.locator("h1").waitFor({ state: "attached" });
       await accessible(page, "all" + path);
@@ -124,17 +124,17 @@ await scenario(async () => {
   const eve = await open();
   await step("a viewer looks and changes nothing", eve, async () => {
     await login(eve, "eve");
-    for (const path of ["/volumes", "/volumes/keys", "/groups/main", "/groups/main/restore", "/groups/main/points/by-keyboard", "/settings", "/cluster", "/groups/main/migration"]) {
+    for (const path of ["/volumes", "/volumes/keys", "/groups/keys", "/groups/keys/restore", "/groups/keys/points/by-keyboard", "/settings", "/cluster", "/groups/keys/migration"]) {
       await eve.goto(path);
       await eve.locator("h1").waitFor({ state: "attached" });
       if (await eve.locator("form[data-call]").count()) throw new Error(`${path} offers a change to a viewer`);
     }
-    await eve.goto("/groups/main/points/by-keyboard/files?volume=keys");
+    await eve.goto("/groups/keys/points/by-keyboard/files?volume=keys");
     await sees(eve, "main", "role operator");
     const status = await eve.evaluate(async () => {
       const csrf = document.querySelector('meta[name="csrf"]').content;
       const ask = (method, path, body) => fetch("/api/v1" + path, { method, headers: { "X-CSRF-Token": csrf, "Content-Type": "application/json" }, body }).then((r) => r.status);
-      return [await ask("POST", "/volumes", '{"name":"x","size":4096}'), await ask("DELETE", "/volumes/keys"), await ask("GET", "/groups/main/snapshots/by-keyboard/file?volume=keys&path=/x"), await ask("GET", "/audit")];
+      return [await ask("POST", "/volumes", '{"name":"x","size":4096}'), await ask("DELETE", "/volumes/keys"), await ask("GET", "/groups/keys/snapshots/by-keyboard/file?volume=keys&path=/x"), await ask("GET", "/audit")];
     });
     if (status.some((s) => s !== 403)) throw new Error("a viewer is answered " + status);
   });

@@ -122,6 +122,7 @@ await scenario(async () => {
   await step("revert to a point", page, async () => {
     await page.getByRole("link", { name: "Restore" }).click();
     await page.getByText("Revert vm1").click();
+    if (await page.getByLabel("in spite of this warning").isVisible()) throw new Error("a warning is confirmed before it is given");
     await page.getByLabel("Type revert to confirm").fill("revert");
     await page.getByRole("button", { name: "Revert the volume" }).click();
     await sees(page, ".outcome", "Reverted.");
