@@ -41,9 +41,14 @@ func reportParts(_ context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"report", "problem", api.ProblemOf(err)}}, nil
 	}
+
 	view := reportView{SiteReport: report, AtNode: v.atNode()}
 	for _, m := range report.Machines {
+		if v.status.TitleOf(m.Name) != m.Name { // a served group of volumes is no machine
+			continue
+		}
 		view.Rows = append(view.Rows, reportRow{m, v.machineRow(api.MachineStatus{State: m.State}).Word})
 	}
+
 	return []part{{"report", "report", view}}, nil
 }
