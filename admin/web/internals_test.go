@@ -150,8 +150,10 @@ func TestSiteOfVolumesShowsNoInternals(t *testing.T) {
 	}
 }
 
-// machinePages are the pages with which a site gets its first machine, or boots one from volumes.
-var machinePages = []string{"/machines", "/protect", "/enroll", "/plan-editor", "/recovery/", "/failover", "/report"}
+// machinePages are the pages with which a site prepares for machines, or boots one from volumes.
+var machinePages = []string{
+	"/machines", "/protect", "/enroll", "/settings/defaults", "/plan-editor", "/recovery/", "/failover", "/report",
+}
 
 func TestFormGivesAVolumeItsOwnGroup(t *testing.T) {
 	site := newSite(t, withServedVolumes(api.RoleGateway))

@@ -139,9 +139,10 @@ export async function named(page) {
     return main.textContent;
   });
   const path = new URL(page.url()).pathname;
-  const internals = [/\w-main\b/, /([Gg]roup|weir .*) [0-9a-f]{8}-[0-9a-f]{4}-/];
-  if (path !== "/audit") internals.push(/\b(verify|repair|diff|import|export|move|fill|find|failover|assemble)[A-Z][a-z]+\b,/);
-  if (!/^\/(machines|protect|enroll|plan-editor|failover|report|audit)/.test(path)) internals.push(/\bmachines?\b/i);
+  if (path === "/audit") return; // it shows the calls as they were made
+  const jobKind = /\b(verify|repair|diff|import|export|move|fill|find|failover|assemble)[A-Z][a-z]+\b/;
+  const internals = [/\w-main\b/, /([Gg]roup|weir .*) [0-9a-f]{8}-[0-9a-f]{4}-/, jobKind];
+  if (!/^\/(machines|protect|enroll|plan-editor|failover|report)/.test(path)) internals.push(/\bmachines?\b/i);
   const found = text.split("\n").filter((line) => internals.some((internal) => internal.test(line)));
   if (found.length) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
 }
