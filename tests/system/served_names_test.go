@@ -40,7 +40,8 @@ func TestServedGroupHasTheNameOfItsHome(t *testing.T) {
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	weir(t, ctx, s.provider, "failover", "v", "--serve", "--gateway", "gw2", "--force")
+	// The node may not have heard of gw2 yet.
+	awaitSuccess(t, s.provider, "failover", "gw1", "--serve", "--gateway", "gw2", "--force")
 
 	daemons := []*harness.Daemon{standby, s.provider}
 	var served api.Group
