@@ -143,7 +143,11 @@ func showPlans(p *output.Printer, list api.PlanList) {
 	}
 
 	if len(list.Unplanned) > 0 {
-		p.Line("in no plan: %s", strings.Join(list.Unplanned, ", "))
+		var names []string
+		for _, name := range list.Unplanned {
+			names = append(names, p.Group(name))
+		}
+		p.Line("in no plan: %s", strings.Join(names, ", "))
 	}
 }
 
