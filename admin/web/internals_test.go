@@ -156,7 +156,8 @@ func TestSiteOfVolumesShowsNoInternals(t *testing.T) {
 
 // machinePages are the pages with which a site prepares for machines, or boots one from volumes.
 var machinePages = []string{
-	"/machines", "/protect", "/enroll", "/settings/defaults", "/plan-editor", "/recovery/", "/failover", "/report",
+	"/machines", "/protect", "/enroll", "/settings/defaults", "/report",
+	"/plan-editor", "/recovery/", "/drill", "/move", "/failover",
 }
 
 func TestFormGivesAVolumeItsOwnGroup(t *testing.T) {
