@@ -50,7 +50,7 @@ func (s *Site) functions() template.FuncMap {
 		"disk":          diskLabel,
 		"loss":          lossLabel,
 		"contact":       api.ContactLabel,
-		"advice":        func(text string) []api.AdviceLine { return api.AdviceLines(s.opt.HomeNames().Replace(text)) },
+		"advice":        func(text string) []api.AdviceLine { return adviceBlocks(s.opt.HomeNames().Replace(text)) },
 		"has":           slices.Contains[[]string],
 		"runbook":       api.RunbookOf,
 		"manual":        func(page string) string { return api.ManualPath + page },
