@@ -1,13 +1,11 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -41,10 +39,15 @@ type dispatcher struct {
 // problemFor describes the error of a request. On an appliance, a browser gets advice that needs no
 // shell.
 func (d *dispatcher) problemFor(r *http.Request, err error) *api.Problem {
+	names := d.eventLog.HomeNames()
+	p := *api.ProblemOf(err)
+	p.Detail = names.Replace(p.Detail)
+	p.Action = names.Replace(p.Action)
+
 	if d.onAppliance && auth.From(r.Context()).Via == auth.ViaSession {
-		return noshell.Problem(api.ProblemOf(err))
+		return noshell.Problem(&p)
 	}
-	return api.ProblemOf(err)
+	return &p
 }
 
 func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
@@ -123,7 +126,7 @@ func (d *dispatcher) callInRequest(r *route, req *request, report func(api.Progr
 	v, err := d.call(ctx, r, req.in, report)
 	if err != nil && noreturn.Unattended(ctx) && d.life.Err() == nil {
 		p := api.ProblemOf(err)
-		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req), p.Detail)
+		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req, d.status.get()), p.Detail)
 		d.eventLog.Publish(api.Event{Level: "error", Kind: "operation.failed", Text: api.Steps(text, p.Action)})
 	}
 
@@ -160,7 +163,8 @@ func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error 
 		start = d.jobs.StartUrgent
 	}
 
-	j, err := start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
+	title := jobTitle(r, req, d.status.get())
+	j, err := start(r.ID, title, caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
 		return d.call(auth.With(ctx, caller), r, req.in, report)
 	})
 	if err != nil {
@@ -173,17 +177,6 @@ func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error 
 	w.Header().Set("Location", calls.GetJob.PathWith(func(string) string { return j.ID }))
 	w.Header().Set("Preference-Applied", "respond-async")
 	return writeJSON(w, req.status, j)
-}
-
-// jobTitle describes a job by its call, its subject and its parameters.
-func jobTitle(r *route, req *request) string {
-	words := []string{r.ID}
-	for _, p := range r.Params {
-		if v := cmp.Or(req.Path[p.Name], req.Query.Get(p.Name)); v != "" {
-			words = append(words, p.Name+" "+v)
-		}
-	}
-	return strings.Join(words, ", ")
 }
 
 // streamProblem is the last event of a long call that has failed.

@@ -216,10 +216,15 @@ func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*out
 
 // Print prints v as JSON if --json is set, and otherwise runs show.
 func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
-	if r.collect != nil {
-		return r.collect(v, show)
+	showWithNames := func(p *output.Printer) {
+		p.Status = r.lazyStatus(c, v)
+		show(p)
 	}
-	return output.Print(c, r.JSON, v, show)
+
+	if r.collect != nil {
+		return r.collect(v, showWithNames)
+	}
+	return output.Print(c, r.JSON, v, showWithNames)
 }
 
 // Warn prints a line to standard error, unless --json is set, because scripts may read both streams
