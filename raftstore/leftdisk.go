@@ -11,3 +11,9 @@ import (
 func (n *Node) LeftDisk(v ident.VolumeID) (disk.Left, error) {
 	return replica.LeftDisk(n.folder.Path("replica"), v)
 }
+
+// StoreLeftDisk durably replaces the record that LeftDisk returns, for a disk that a clone has
+// filled.
+func (n *Node) StoreLeftDisk(v ident.VolumeID, l disk.Left) error {
+	return replica.StoreLeftDisk(n.folder.Path("replica"), v, l)
+}

@@ -22,6 +22,8 @@ type Left struct {
 	Place string      `json:"place"`
 	Point ident.Point `json:"point"`
 	Time  time.Time   `json:"time"`
+
+	Filled bool `json:"filled,omitempty"` // it was not a standby disk: the clone of a cutover has filled it
 }
 
 const leftBytesMax = 64 << 10
@@ -35,12 +37,29 @@ func (r *records) storeLeft(side *sidecar) error {
 	if side.Phase != phaseClean || side.From.Point.IsZero() {
 		return nil
 	}
-	b, err := json.Marshal(Left{r.spec.ID, r.spec.Kind, r.spec.Place, side.From.Point, time.Now().UTC()})
+
+	// The machine of an instant cutover runs on the clone's disk, and not on a standby disk.
+	if was, _ := ReadLeft(r.fs, r.dir, r.spec.Volume); was.Filled && was.Point == side.From.Point {
+		return nil
+	}
+
+	return WriteLeft(r.fs, r.dir, r.spec.Volume, Left{
+		ID:    r.spec.ID,
+		Kind:  r.spec.Kind,
+		Place: r.spec.Place,
+		Point: side.From.Point,
+		Time:  time.Now().UTC(),
+	})
+}
+
+// WriteLeft durably replaces the record of a volume in a node's directory for state files.
+func WriteLeft(fsys vfs.FS, dir string, v ident.VolumeID, l Left) error {
+	b, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	path := leftPath(r.fs, r.dir, r.spec.Volume)
-	return durable.WriteFile(r.fs, path, path+"."+r.spec.ID.String()+".tmp", b)
+	path := leftPath(fsys, dir, v)
+	return durable.WriteFile(fsys, path, path+"."+l.ID.String()+".tmp", b)
 }
 
 // ReadLeft returns the record of a volume from a node's directory for state files, or the zero Left

@@ -50,6 +50,11 @@ func LeftDisk(dir string, v ident.VolumeID) (disk.Left, error) {
 	return disk.ReadLeft(vfs.Default, filepath.Join(dir, "disks"), v)
 }
 
+// StoreLeftDisk durably replaces the record that LeftDisk returns.
+func StoreLeftDisk(dir string, v ident.VolumeID, l disk.Left) error {
+	return disk.WriteLeft(vfs.Default, filepath.Join(dir, "disks"), v, l)
+}
+
 // VerifyDisk compares every block of a disk with the point that the disk is at, and its state hash
 // with that of the commit.
 func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r VerifyReport, err error) {
