@@ -13,22 +13,33 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A group that was cut over is unprotected until it is marked as needing no protection. From then
-// on it is no problem, also after a restart, and it can still be taken back.
+// A group that was cut over is healthy, but has an alert until it is marked as needing no
+// protection. From then on it is no problem, also after a restart, and it can still be taken back.
 func TestMovedIsNoTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 
-	testenv.Until(t, "the group is unprotected", func() bool { return s.overview.Health().Rule == api.RuleUnprotected })
+	testenv.Until(t, "the group is unprotected, and the status is ok", func() bool {
+		s.alerting.Evaluate(time.Now())
+		st := s.overview.Status()
+		return st.Groups[0].Recovery.Rule == api.RuleUnprotected && st.Health.State == api.HealthOK
+	})
+
+	s.alerting.Evaluate(time.Now().Add(time.Hour))
+	if alerts := s.overview.Status().Alerts; len(alerts) != 1 || alerts[0].Rule != api.RuleUnprotected {
+		t.Errorf("the alerts after the move: %+v", alerts)
+	}
+
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Standby: &api.StandbyPolicy{Mode: api.StandbyNone}}); err != nil {
 		t.Fatal(err)
 	}
 
 	quiet := func() {
 		t.Helper()
-		s.alerting.Evaluate(time.Now())
+		s.alerting.Evaluate(time.Now().Add(2 * time.Hour))
+		s.alerting.Evaluate(time.Now().Add(3 * time.Hour))
 		testenv.Until(t, "a cluster that answers", func() bool { return s.overview.Status().Cluster != nil })
 		st := s.overview.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
@@ -42,6 +53,11 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	defer stop(t, s)
 
 	quiet()
+	m, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {})
+	if err != nil || m.State != "done" || !m.Elsewhere.Local {
+		t.Errorf("the repeated cutover: %+v, %v", m, err)
+	}
+
 	if err := s.main().ConfiguredDisks.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}

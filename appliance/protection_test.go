@@ -197,6 +197,6 @@ func TestFailoverOfAGateway(t *testing.T) {
 	}
 
 	testenv.Until(t, "the node reports the unprotected groups", func() bool {
-		return s.node.overview.Health().Reason == "group g1/mail was failed over, and nothing protects its machines; 2 more groups are at risk"
+		return s.node.overview.Health().Reason == "group g1/mail was failed over, and nothing protects its volumes; 2 more groups are at risk"
 	})
 }

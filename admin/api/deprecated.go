@@ -12,3 +12,9 @@ const MovedAction = "its servers run on their disks, which weir migrate domain d
 // Deprecated: Use LeaderUnreachableAction, which has its command on a line of its own.
 const ReachLeaderAction = "check the route and the firewall between this gateway and that node; " +
 	"to resume replication meanwhile, run this on a node: weir cluster transfer"
+
+// ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not
+// attach Weir volumes.
+//
+// Deprecated: Use Elsewhere.Action, which chooses the command that fits the group.
+const ProtectorAdvice = "for a machine that keeps running on those disks, omit --disk, and then protect it with --reuse"

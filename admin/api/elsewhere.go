@@ -2,12 +2,13 @@ package api
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Elsewhere describes how the machines of a group are protected after a cutover or failover.
+// Elsewhere describes a group that has left its gateway in a cutover or a failover.
 type Elsewhere struct {
 	From       string `json:"from" doc:"GATEWAY/GROUP, as a restore names it"`
 	FailedOver bool   `json:"failed_over,omitempty"`
@@ -15,6 +16,11 @@ type Elsewhere struct {
 	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so it is not known whether a gateway has taken the group"`
 	Machine    string `json:"machine,omitempty" doc:"the name of the machine, if a protector copied it"`
 	VM         bool   `json:"vm,omitempty" doc:"that machine is a VM"`
+
+	Node     string `json:"node,omitempty" doc:"the node that has the disks; absent: not known"`
+	Local    bool   `json:"local,omitempty" doc:"that node is a part of the gateway's own process, so no other gateway can serve the disks"`
+	Handover bool   `json:"handover,omitempty" doc:"the group was handed over for another gateway, and has no disks"`
+	Defined  bool   `json:"defined,omitempty" doc:"the gateway has stored the definition of a machine that runs on the volumes"`
 }
 
 // Text describes the state in a sentence.
@@ -27,46 +33,130 @@ func (e Elsewhere) Text() string {
 
 // detail is Text for a reader who already sees that the group has moved.
 func (e Elsewhere) detail() string {
-	switch {
-	case e.Holder != "":
-		return "gateway " + e.Holder + " protects its machines"
-	case e.Unknown:
-		return "it is not known whether anything protects its machines"
-	case e.FailedOver:
-		return "failed over: nothing protects its machines"
+	if e.FailedOver && e.Holder == "" && !e.Unknown {
+		return "failed over: " + e.Protection()
 	}
-	return "nothing protects its machines"
+	return e.Protection()
 }
 
-// ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not
-// attach Weir volumes.
-const ProtectorAdvice = "for a machine that keeps running on those disks, omit --disk, and then protect it with --reuse"
-
-// Action tells the operator how to protect the machines and how to bring them back.
-func (e Elsewhere) Action() string {
-	_, name, _ := strings.Cut(e.From, "/")
-	group := GroupArgument(name)
-	if e.VM {
-		return Step("to protect the machine again and bring it home, run this at the standby site, or the same with --plan PLAN", e.Command())
-	}
-	if e.Machine != "" && e.Holder == "" {
-		return Step("to protect the machine again, run this at the gateway of the host where it runs", e.Command())
-	}
-	if e.Holder != "" && e.Machine == "" {
-		return Step("to bring the volumes home, run this on "+e.ReturnPlace(), e.ReturnCommand())
-	}
-	if e.Holder != "" {
-		return Step("to bring the server home, run this on "+e.ReturnPlace(), e.ReturnCommand())
+// Protection says what protects the group's data, as in "nothing protects its volumes".
+func (e Elsewhere) Protection() string {
+	subject := "its volumes"
+	if e.Machine != "" {
+		subject = "its machine"
 	}
 
-	protect := Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice)
-	if e.FailedOver {
-		protect = Steps(Step("to serve the volumes at the standby site, protected again, run this on the node that has the disks", ServeCommand(e.From)),
-			Step("for a machine that keeps running on those disks, run this on a gateway instead, and then protect it with --reuse", ProtectCommand(e.From, Migration{})))
+	switch {
+	case e.Holder != "":
+		return "gateway " + e.Holder + " protects " + subject
+	case e.Unknown:
+		return "it is not known whether anything protects " + subject
+	}
+	return "nothing protects " + subject
+}
+
+// Servable reports whether ServeCommand is the way to protect the group again.
+func (e Elsewhere) Servable() bool {
+	return e.Machine == "" && e.Holder == "" && !e.Local && !e.Handover
+}
+
+// StartsMachine reports whether the disks are meant for a machine that runs directly on them.
+func (e Elsewhere) StartsMachine() bool {
+	return e.Holder == "" && !e.Handover && (e.Machine != "" || e.Defined || e.Local)
+}
+
+// NodeText names the node that has the disks, for advice.
+func (e Elsewhere) NodeText() string { return cmp.Or(e.Node, "the node that has the disks") }
+
+// Action tells the operator how to protect the group again, and how to bring it back.
+func (e Elsewhere) Action() string { return ArrivalAdvice(Arrival{Elsewhere: e}) }
+
+// Arrival is a group whose cutover or failover has just ended.
+type Arrival struct {
+	Elsewhere
+	Start string // the command that prints the definition of a machine on its disks; empty for none
+}
+
+// ArrivalAdvice returns the steps that follow a cutover or a failover, with the most likely one
+// first. Groups that need the same step share its sentence.
+func ArrivalAdvice(groups ...Arrival) string {
+	var steps []nextStep
+	for _, g := range groups {
+		steps = append(steps, g.steps()...)
+	}
+	slices.SortStableFunc(steps, func(a, b nextStep) int { return cmp.Compare(a.rank, b.rank) })
+
+	var texts []string
+	commands := map[string][]string{}
+	for _, s := range steps {
+		if commands[s.text] == nil {
+			texts = append(texts, s.text)
+		}
+		commands[s.text] = append(commands[s.text], s.command)
 	}
 
-	return Steps(protect,
-		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
+	for i, text := range texts {
+		texts[i] = Step(text, commands[text]...)
+	}
+	return Steps(texts...)
+}
+
+// nextStep is one step of ArrivalAdvice for one group.
+type nextStep struct {
+	rank          stepRank
+	text, command string
+}
+
+// stepRank orders the steps of several groups.
+type stepRank int
+
+const (
+	rankStart stepRank = iota
+	rankProtect
+	rankUndo
+)
+
+func (a Arrival) steps() (steps []nextStep) {
+	add := func(rank stepRank, text, command string) { steps = append(steps, nextStep{rank, text, command}) }
+	gateway, group, _ := strings.Cut(a.From, "/")
+
+	if a.Start != "" {
+		add(rankStart, "to start a machine on the disks, make sure that the original is off, and print its definition", a.Start)
+	}
+
+	// A protected machine has its own ways back.
+	switch {
+	case a.VM:
+		add(rankProtect, "to protect the VM again and bring it home, run on "+a.NodeText(), a.Command())
+		return steps
+	case a.Holder != "" && a.Machine == "":
+		add(rankProtect, "to bring the volumes home, run on "+a.ReturnPlace(), a.ReturnCommand())
+		return steps
+	case a.Holder != "":
+		add(rankProtect, "to bring the server home, run on "+a.ReturnPlace(), a.ReturnCommand())
+		return steps
+	case a.Machine != "":
+		add(rankProtect, "to protect the machine again, run on the gateway of the host where it runs", a.Command())
+		return steps
+	}
+
+	switch {
+	case a.Local:
+	case a.Handover:
+		add(rankProtect, "to take the volumes over, run on their new gateway", a.Command())
+	case a.Start != "" || a.Defined:
+		add(rankProtect, "to serve the volumes and protect them again while no machine uses the disks, run on "+a.NodeText(),
+			a.Command())
+	default:
+		add(rankProtect, "to serve the volumes and protect them again, run on "+a.NodeText(), a.Command())
+	}
+
+	undo := "to go back instead, and discard what was written to the disks since"
+	if !a.Local {
+		undo += ", run on " + gateway
+	}
+	add(rankUndo, undo, "weir group takeover "+shell.Word(group))
+	return steps
 }
 
 // isServer reports whether the group is known to be the copy of a physical server. VM is set only
@@ -88,7 +178,7 @@ func (e Elsewhere) ReturnPlace() string {
 	if e.isServer() {
 		return ServerReturnPlace
 	}
-	return "a provider node"
+	return cmp.Or(e.Node, "a provider node")
 }
 
 // ServerReturnCommand returns the command that brings the physical server of a group home.
@@ -99,16 +189,17 @@ func ServerReturnCommand(group string) string {
 // ServerReturnPlace says where to run ServerReturnCommand.
 const ServerReturnPlace = "a rescue system on the server, once its copy is shut down"
 
-// Command returns the command that protects the machines again, for callers that do not know the
-// disks.
+// Command returns the command that protects the group again.
 func (e Elsewhere) Command() string {
 	switch {
 	case e.VM:
 		return "weir failback " + shell.Word(e.Machine)
 	case e.Machine != "":
 		return "weir protect vm DOMAIN --adopt --as " + shell.Word(e.Machine)
+	case e.Handover:
+		return ProtectCommand(e.From, Migration{})
 	}
-	return ProtectCommand(e.From, Migration{}) + " --disk VOLUME=PATH"
+	return ServeCommand(e.From)
 }
 
 // ProtectCommand returns the shell command with which a gateway resumes replicating the group named

@@ -135,6 +135,18 @@ func (f Failover) StartCommand() string {
 	return "weir migrate domain --failover " + shell.Word(f.Name) + " --name " + shell.Word(f.Name[strings.LastIndex(f.Name, "/")+1:])
 }
 
+// Arrival describes the group for the advice that follows a failover to plain disks.
+func (f Failover) Arrival() Arrival {
+	e := Elsewhere{From: f.Name, FailedOver: true, VM: f.Kind == SourceVM}
+	if f.Kind != "" {
+		e.Machine = f.Machine
+	}
+	if f.Live != nil {
+		e.Node = f.Live.Node
+	}
+	return Arrival{Elsewhere: e, Start: f.StartCommand()}
+}
+
 // Destination returns the released disks in the form of a migration, because the steps that follow
 // are the same for both.
 func (f Failover) Destination() (m Migration) {

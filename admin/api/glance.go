@@ -118,7 +118,7 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 		return Moving, "its cutover is running"
 	case g.Health.State == HealthStarting:
 		return Moving, g.Health.Reason
-	case g.Elsewhere != nil && g.Recovery.AtRisk():
+	case g.Elsewhere != nil && g.Recovery.AtRisk() && g.Recovery.Degraded():
 		return NeedsPerson, g.Elsewhere.Text()
 	case g.Elsewhere != nil && (g.Moved || g.Gateway != nil):
 		return MovedAway, g.Elsewhere.detail()

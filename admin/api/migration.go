@@ -1,8 +1,12 @@
 package api
 
-import "time"
+import (
+	"time"
 
-// Migration is the move of a group's machines to its standby disks.
+	"github.com/weirstor/weir/target/shell"
+)
+
+// Migration is the move of a group to its standby disks.
 type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
@@ -24,10 +28,25 @@ type Migration struct {
 	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long a cutover now would pause writes, by step; absent until the destination has caught up. Draining and hooks are listed, but not included in the sum"`
 
 	Hosts []AttachedHost `json:"hosts,omitempty" doc:"the hosts that have not detached the volumes at the source, or had not when the cutover paused writes; it does not move the data in their caches"`
+
+	Elsewhere *Elsewhere `json:"elsewhere,omitempty" doc:"while the group is fenced by this migration's finished cutover: what protects its data"`
 }
 
-// Trial returns a volume of the group and the destination node, for a test on a clone. Both are
-// empty for a handover.
+// Advice returns the steps that follow a finished cutover, or "" if there are none.
+func (m Migration) Advice() string {
+	if m.Elsewhere == nil {
+		return ""
+	}
+
+	arrival := Arrival{Elsewhere: *m.Elsewhere}
+	if arrival.StartsMachine() {
+		arrival.Start = "weir migrate domain " + shell.Word(m.Group)
+	}
+	return ArrivalAdvice(arrival)
+}
+
+// Trial returns a volume of the group and the node that has its destination. Both are empty for a
+// handover.
 func (m Migration) Trial() (volume, node string) {
 	switch {
 	case len(m.Disks) > 0:
@@ -77,6 +96,9 @@ type MigrationStart struct {
 	Node     string            `json:"node,omitempty" doc:"provider node that serves the clone; one that answers when absent"`
 	Places   map[string]string `json:"places,omitempty" doc:"by volume: absolute path, at the node, of a block device or of a file without content, that becomes the disk"`
 }
+
+// CutoverClonePrefix begins the name of the clone of every instant cutover.
+const CutoverClonePrefix = "cutover-"
 
 // MigrationClone is the destination of an instant cutover.
 type MigrationClone struct {

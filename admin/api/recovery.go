@@ -8,7 +8,7 @@ import (
 
 // Recovery says whether a group can be recovered now, to which time, and what would be lost.
 type Recovery struct {
-	State  string `json:"state" enum:"ready,points_only,unknown,not_needed,behind,first_sync,standby_missing,standby_failed,unprotected" doc:"ready: a failover would yield every volume that needs a standby disk; points_only: the group has recovery points, and needs no standby disks; not_needed: it is empty, retired, or protected by another gateway. The states from behind on make the status degraded"`
+	State  string `json:"state" enum:"ready,points_only,unknown,not_needed,behind,first_sync,standby_missing,standby_failed,unprotected" doc:"ready: a failover would yield every volume that needs a standby disk; points_only: the group has recovery points, and needs no standby disks; not_needed: it is empty, retired, or protected by another gateway. The states from behind on make the status degraded, except for unprotected after a cutover"`
 	Reason string `json:"reason,omitempty" doc:"why the state is not ready"`
 	Action string `json:"action,omitempty" doc:"what to do about it"`
 	Rule   string `json:"rule,omitempty" doc:"the alert rule that reports the problem; absent: the state is no problem"`
@@ -70,11 +70,14 @@ func (r Recovery) Health() Health {
 			return Health{State: HealthDegraded, Rule: p.Rule, Reason: p.Text, Action: p.Action}
 		}
 	}
-	if r.AtRisk() { // daemons before 0.5.0 list no problems
+	if r.AtRisk() && len(r.Problems) == 0 { // daemons before 0.5.0 list no problems
 		return Health{State: HealthDegraded, Rule: r.Rule, Reason: r.Reason, Action: r.Action}
 	}
 	return Health{State: HealthOK}
 }
+
+// Degraded reports whether one of the group's problems makes the status degraded.
+func (r Recovery) Degraded() bool { return r.Health().State != HealthOK }
 
 // StandbyText describes the standby disks in a few words.
 func (r Recovery) StandbyText() string {

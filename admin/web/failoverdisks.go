@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -17,6 +18,8 @@ type gatewayFailover struct {
 	Groups        []failoverView
 	Open          []failoverView // those that can still be failed over
 	ToServe       []failoverView // the groups of attached volumes that no gateway of this site serves yet
+	CutOver       []failoverView // those that were cut over, and that no gateway serves yet
+	Served        []failoverView // those that this gateway serves for another one
 	ServeForced   bool           // one of those needs force
 	NeedsForce    bool
 	Admin         bool
@@ -27,11 +30,34 @@ func (g gatewayFailover) HasChoice() bool {
 	return slices.ContainsFunc(g.Open, func(f failoverView) bool { return len(f.Blocking()) == 0 })
 }
 
+// HostAdvice precedes the steps for the hosts of the served groups.
+func (gatewayFailover) HostAdvice() string { return api.DetachFirstAdvice }
+
+// Recipes returns the steps for the hosts of all served groups.
+func (g gatewayFailover) Recipes() []recipe.Recipe {
+	var groups []api.Served
+	for _, f := range g.Served {
+		groups = append(groups, *f.Served)
+	}
+	return recipe.All(recipe.Replace, recipe.OfServed(groups...))
+}
+
+// Working returns the served groups whose gateway can be asked for the steps without a failover.
+func (g gatewayFailover) Working() []failoverView {
+	return slices.DeleteFunc(slices.Clone(g.Served), func(f failoverView) bool { return !f.NeedsForce() })
+}
+
+// LacksSteps reports whether the node has yet to ask the gateway about a served group.
+func (g gatewayFailover) LacksSteps() bool {
+	return slices.ContainsFunc(g.Served, func(f failoverView) bool { return len(f.Served.Volumes) == 0 })
+}
+
 // failoverView is a group on the failover page.
 type failoverView struct {
 	api.Failover
-	Volumes []string
-	Console gatewayLink // of the gateway that serves it
+	Volumes  []string
+	Console  gatewayLink // of the gateway that serves it
+	Servable bool        // it was cut over, and a gateway of this site can serve its disks
 }
 
 // Title returns the name of the group, as api.Group.Title does.
@@ -42,11 +68,8 @@ func (f failoverView) Title() string {
 	return f.Name
 }
 
-// Protect returns the command that protects the machines after the failover.
-func (f failoverView) Protect() string { return api.ProtectCommand(f.Name, f.Destination()) }
-
-// HostAdvice precedes the steps for the hosts of a served group.
-func (failoverView) HostAdvice() string { return api.DetachFirstAdvice }
+// Advice returns the steps that follow a failover to plain disks.
+func (f failoverView) Advice() string { return api.ArrivalAdvice(f.Arrival()) }
 
 // WithNewDisks returns the command that writes the missing disks and fails over.
 func (f failoverView) WithNewDisks() string {
@@ -72,6 +95,9 @@ func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
 	views := make([]failoverView, len(list))
 	for i, f := range list {
 		views[i] = failoverView{Failover: f, Volumes: v.volumesOf(f.ID)}
+		if g, _ := v.status.Group(f.ID); g.Elsewhere != nil { // an unknown group is not offered
+			views[i].Servable = f.State == api.FailoverMoved && !f.Retired && g.Elsewhere.Servable()
+		}
 		if f.Served != nil {
 			views[i].Console = v.gatewayLink(machines, f.Served.Gateway)
 		}
@@ -96,6 +122,12 @@ func byGateway(list []failoverView) (out []gatewayFailover) {
 		g.Groups = append(g.Groups, f)
 		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
 			g.Contact = f.Contact
+		}
+		if f.Servable {
+			g.CutOver = append(g.CutOver, f)
+		}
+		if f.Served != nil {
+			g.Served = append(g.Served, f)
 		}
 		if f.Served != nil && f.NeedsForce() { // its gateway at this site is working
 			continue

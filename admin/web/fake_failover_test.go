@@ -7,6 +7,10 @@ import (
 )
 
 func (f *fake) Failovers(context.Context) ([]api.Failover, error) {
+	if f.failovers != nil {
+		return f.failovers, nil
+	}
+
 	return []api.Failover{
 		{Name: "a/main", ID: "a", Gateway: "a", State: api.FailoverStandby, Lacking: []string{"web"}},
 		{Name: "b/main", ID: "b", Gateway: "b", State: api.FailoverFenced},

@@ -27,6 +27,7 @@ func TestMain(m *testing.M) {
 
 // fake is a Source in memory.
 type fake struct {
+	failovers []api.Failover // nil for some of each state
 	mu        sync.Mutex
 	status    api.Status
 	events    []api.Event

@@ -31,7 +31,7 @@ func groupLabel(g api.Group) stateLabel {
 		return stateLabel{"busy", text}
 	case g.Health.State == api.HealthStarting:
 		return stateLabel{"busy", "Starting: " + g.Health.Reason}
-	case g.Elsewhere != nil && g.Recovery.AtRisk():
+	case g.Elsewhere != nil && g.Recovery.AtRisk() && g.Recovery.Degraded():
 		return stateLabel{"bad", sentence(g.Elsewhere.Text())}
 	case servedElsewhere(g):
 		return stateLabel{"idle", "Moved: gateway " + g.Elsewhere.Holder + " serves its volumes"}

@@ -1,13 +1,13 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/target/shell"
 )
 
 func (s *Site) migrationsPage() *page {
@@ -81,9 +81,7 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	m := migrationOf(ctx, v, groupViews(v, g)[0])
 	next := migrationActionsOf(m)
-	if len(v.status.Groups) > 1 {
-		next.Argument = " " + shell.Word(g.Name)
-	}
+	next.AtNode = v.atNode()
 	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
@@ -92,21 +90,24 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 type migrationActions struct {
 	Group     string
 	Volumes   []string
-	Argument  string   // the group's name as a command argument
 	Lacking   []string // volumes without a standby disk
 	FileOnly  []string // volumes whose standby disks are all files
 	State     string   // of an active migration; empty when there is none
 	Disks     int
-	Moved     bool // the machines run at the destination
+	Moved     bool // the group was cut over
 	Closed    bool
 	Devices   []api.MigrationDisk // the destination disks that are block devices
 	Elsewhere *api.Elsewhere
-	Protect   string // command that protects them there
-	Trial     struct{ Volume, Node string }
+	Advice    string // the steps after a cutover or a failover
+	Released  bool   // the cutover has detached standby disks
+	AtNode    bool
 	Outage    bool
 	Operator  bool
 	Problem   *api.Problem
 }
+
+// Unprotected reports whether no gateway has taken the group since it left.
+func (a migrationActions) Unprotected() bool { return a.Elsewhere == nil || a.Elsewhere.Holder == "" }
 
 func migrationActionsOf(m migrationView) migrationActions {
 	a := migrationActions{
@@ -119,15 +120,19 @@ func migrationActionsOf(m migrationView) migrationActions {
 	}
 
 	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage
+	if a.Elsewhere != nil {
+		a.Advice = a.Elsewhere.Action()
+	}
+
 	if m.Migration != nil {
-		a.Protect = m.Migration.Protect
+		a.Advice = cmp.Or(m.Migration.Advice(), a.Advice)
+		a.Released = len(m.Migration.Disks) > 0
 		a.Closed = m.Migration.Closed
 		a.Devices = slices.DeleteFunc(slices.Clone(m.Migration.Disks), func(d api.MigrationDisk) bool { return d.Kind != "block" })
 	}
 
 	if m.Active() {
 		a.State, a.Moved, a.Elsewhere = m.Migration.State, false, nil
-		a.Trial.Volume, a.Trial.Node = m.Migration.Trial()
 	}
 
 	for _, name := range m.Group.Volumes {

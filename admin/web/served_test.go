@@ -101,3 +101,21 @@ func TestHomeOffersAFailbackWithoutTheServingGateway(t *testing.T) {
 	expectPage(t, site, path+"&lost=1", "Unsent writes are lost.", `value="lost/digest"`, "Fail back without gw2")
 	expectPage(t, newSite(t, &fake{status: st, viewer: Viewer{Role: RoleOperator}}), path+"&lost=1", "!is lost")
 }
+
+// The source's page names the button, and the node's page has it.
+func TestCutoverLeadsToTheButtonThatServes(t *testing.T) {
+	st := manyGroups(1)
+	st.Role = api.RoleGateway
+	st.Groups[0].Moved = true
+	st.Groups[0].Elsewhere = &api.Elsewhere{From: "home/main", Node: "p1"}
+	expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration",
+		"nothing protects its volumes", "in the console of p1", "Serve the volumes", "run on p1", "weir failover home/main --serve")
+
+	st.Role = api.RoleProvider
+	f := &fake{status: st, failovers: []api.Failover{{Name: "home/main", ID: "g0", Gateway: "home", State: api.FailoverMoved}}}
+	expectPage(t, newSite(t, f), "/failover", "cut over from home", `name="serve" value="true"`, `name="group" value="g0"`,
+		"<button>Serve the volumes</button>", "!Fail over and serve")
+
+	st.Groups[0].Elsewhere.Handover = true
+	expectPage(t, newSite(t, f), "/failover", "cut over", "!Serve the volumes")
+}

@@ -42,8 +42,7 @@ func TestNewVolume(t *testing.T) {
 	}
 
 	playWith(t, ctx, "newvolume", facts, map[string]func(){
-		"degraded": func() { awaitHealth(t, ctx, api.HealthDegraded, gw, node) },
-		"healthy":  func() { awaitHealth(t, ctx, api.HealthOK, gw, node) },
+		"healthy": func() { awaitHealth(t, ctx, api.HealthOK, gw, node) },
 	})
 }
 

@@ -550,8 +550,16 @@ func cutover(at, group string) command {
 		at:   at,
 		line: "migrate cutover " + group,
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
+			began := time.Now()
 			out, err := d.Cutover(ctx, group, quiet)
 			return func(m *model, after *state) error {
+				if out.Ended.Before(began) { // it repeats an earlier result, and the disks may have been used since
+					if out.Elsewhere == nil {
+						return errors.New("an earlier cutover is reported although its group has returned")
+					}
+					return nil
+				}
+
 				places := map[string]string{}
 				for _, d := range out.Disks {
 					places[d.Volume] = d.Place

@@ -69,7 +69,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	s.must(overISCSI.WriteAt(bytes.Repeat([]byte{9}, 4096), 1<<20, true)) // its epoch does not end by itself
 
 	out := s.weir(s.p1, "failover gw1/main --serve --force")
-	s.has(out, "to remove the old attachment of volume ds", "--logout", "-o delete", "multipathd disablequeueing")
+	s.has(s.follow(out, "to print the steps for the hosts"), "Remove the old attachment", "--logout", "-o delete", "multipathd disablequeueing")
 	s.write(s.gw2, "ds", 2)
 	s.refused(s.gw1, "wait ds") // the gateway learns of the failover when it tries to send its write
 	s.shows(s.gw1, "status", "read-only")
@@ -150,7 +150,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 //weir:extra
 func TestSourceOfACutoverIsReadableUntilItIsServed(t *testing.T) {
 	for name, takeGroup := range map[string]func(*sites){
-		"failover": func(s *sites) { s.serve("--force", "--disk", "ds="+s.path("standby/ds.img")) },
+		"failover": func(s *sites) { s.serve() },
 		"restore":  func(s *sites) { s.weir(s.gw2, "group restore --from gw1/main") },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -33,7 +33,9 @@ func TestServe(t *testing.T) {
 	s.loseHome()
 	s.refused(s.p1, "failover main --serve", "ambiguous", "gw1/main", "gw2/main")
 
-	s.has(s.weir(s.p1, "failover ds --serve"), "as group gw1-main", target+" -p "+s.gw2.Addresses.ISCSI+" --login", "weir failback gw1/main")
+	out := s.weir(s.p1, "failover ds --serve")
+	s.has(out, "weir failback gw1/main")
+	s.has(s.follow(out, "to print the steps for the hosts"), target+" -p "+s.gw2.Addresses.ISCSI+" --login")
 	s.holds(s.uri(s.gw2, "ds"), 4)
 	s.holds(s.uri(s.gw2, "swap"), 2)
 	s.holds(s.uri(s.gw2, "own"), 3)
@@ -212,7 +214,7 @@ func TestPlanServes(t *testing.T) {
 	s.refused(s.p1, "restore site --at 14:00", "run on gateway gw1", "weir restore main --at 14:00")
 	s.has(s.weir(s.p1, "failover gw1 --dry-run"), "weir failover --plan site")
 	s.has(s.weir(s.p1, "failover site --dry-run"), "Gateway gw2 serves its volumes")
-	s.has(s.weir(s.p1, "failover site --drilled"), "passed", "--login", "weir failback --plan site")
+	s.has(s.weir(s.p1, "failover site --drilled"), "passed", "weir volume attach", "weir failback --plan site")
 	s.holds(s.uri(s.gw2, "ds"), 1)
 	s.write(s.gw2, "ds", 3)
 	s.weir(s.p1, "failover site --force")
@@ -230,7 +232,7 @@ func TestPlannedMoveServes(t *testing.T) {
 			at := map[string]*harness.Daemon{"node": s.p1, "gateway": s.gw1}[place]
 			home := s.uri(s.gw1, "ds")
 			s.run("qemu-io", "-f", "raw", home, "-c", "write -P 2 0 1M")
-			s.has(s.weir(at, "migrate cutover --plan site"), "passed", "--login")
+			s.has(s.weir(at, "migrate cutover --plan site"), "passed", "weir volume attach")
 			s.expectClosed(home)
 			s.holds(s.uri(s.gw2, "ds"), 2)
 			s.write(s.gw2, "ds", 3)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -92,6 +93,18 @@ func (s *sites) weir(d *harness.Daemon, words string, more ...string) string {
 	testenv.Progress(s.T, "weir %s\n%s", words, out)
 	s.must(err)
 	return out
+}
+
+// follow finds the step of some advice that begins with a text, and runs its command unchanged at
+// the daemon that the step names.
+func (s *sites) follow(advice, text string) string {
+	s.Helper()
+	step := regexp.MustCompile(regexp.QuoteMeta(text) + `.*, run on (\w+):\n +weir (.*)`).FindStringSubmatch(advice)
+	if step == nil {
+		s.Fatalf("no step %q names its computer in:\n%s", text, advice)
+	}
+	daemons := map[string]*harness.Daemon{"p1": s.p1, "gw1": s.gw1, "gw2": s.gw2}
+	return s.weir(daemons[step[1]], step[2])
 }
 
 func (s *sites) has(out string, texts ...string) {

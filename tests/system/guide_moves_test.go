@@ -29,7 +29,12 @@ func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...
 	t.Helper()
 	testenv.Need(t, "qemu-img")
 	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name, sections...)}
-	s.back = guide.Follow(t, ctx, weirBinary, "return.md", "Protect the server", "Bring it back")
+	back := []string{"Protect the server", "Bring it back"}
+	if name == "moving.md" { // that page serves the volumes itself
+		back = back[1:]
+	}
+
+	s.back = guide.Follow(t, ctx, weirBinary, "return.md", back...)
 	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
@@ -87,7 +92,7 @@ func TestGuideFailover(t *testing.T) {
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 
 	s.gateway = start(t, ctx, s.gateway.Spec)
-	s.page.AwaitAside("gw1$ weir status", 0, "…", "failed over: nothing protects its machines", "…")
+	s.page.AwaitAside("gw1$ weir status", 0, "…", "failed over: nothing protects its volumes", "…")
 	if _, err := harness.Run(ctx, "qemu-io", "-f", "raw", "-c", "write 0 4k", nbdURI(s.gateway, "web")); err == nil {
 		t.Error("the old gateway takes writes")
 	}
@@ -109,8 +114,8 @@ func TestGuideFailover(t *testing.T) {
 //weir:extra
 func TestGuideMoveAndBack(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startMoveSites(t, ctx, "moving.md")
-	s.page.Run("migrate start")
+	s := startMoveSites(t, ctx, "moving.md", "Try it on a clone")
+	weir(t, ctx, s.provider, "cluster", "site", "standby", "gw2", "--node", "p1")
 	s.page.Run("snapshot create")
 	s.page.Run("snapshot serve")
 	s.page.Run("migrate domain")
@@ -119,15 +124,16 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.page.AwaitAside("p1$ weir clone delete trial-run", 0)
 	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial")
 
-	wants(t, s.page.Run("migrate cutover"), "weir failback gw1/main")
+	s.page.Open("moving.md", "Move the volumes")
+	s.page.Run("migrate start")
+	s.page.Run("migrate cutover")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 	for _, machine := range []string{"gw1", "p1"} {
-		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its machines", "…")
+		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its volumes", "…")
 	}
 
-	s.back.Run("group restore")
-	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
-	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its machines", "…")
+	s.page.Run("--serve")
+	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its volumes", "…")
 	s.back.Replace("weir failback web", "weir failback gw1/main") // as the cutover has advised
 	s.comesBack(t, ctx)
 }

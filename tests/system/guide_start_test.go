@@ -34,6 +34,7 @@ func TestGuideFirstMigration(t *testing.T) {
 	page.Run("qemu-io")
 	page.Run("migrate start")
 	page.Run("migrate cutover")
+	page.AwaitAside("$ weir status --check", 0, "weir gateway (gateway and provider): ok", "group main was cut over, and nothing protects its volumes", "…")
 	run(t, ctx, "qemu-io", "-f", "raw", "-c", "read -P 7 0 16M", filepath.Join(page.Dir, "weir/web.img"))
 }
 

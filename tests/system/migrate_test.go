@@ -40,7 +40,7 @@ func TestCutover(t *testing.T) {
 
 	hook(t, d, "quiesce", "touch "+filepath.Join(d.Data, "quiesced"))
 	hook(t, d, "start", `test -e `+filepath.Join(d.Data, "ready")+` && printf '%s %s' "$WEIR_POINT" "$WEIR_DISKS" >`+filepath.Join(d.Data, "started"))
-	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "finish with:\n        weir migrate cutover\n") {
+	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "finish with:\n        weir migrate cutover main\n") {
 		t.Errorf("a failed start says: %s", out)
 	}
 

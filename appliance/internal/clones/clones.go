@@ -379,6 +379,9 @@ func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) e
 	if err := s.checkDeletion(c); err != nil && !force {
 		return err
 	}
+	if err := s.recordCutoverDisks(c); err != nil && !force {
+		return fmt.Errorf("recording the disks of clone %s: %w", name, err)
+	}
 	if err := set.Delete(name); err != nil {
 		return apierr.FromCluster(err)
 	}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -142,5 +146,59 @@ func (s *CloneManager) LostBlocks(name string) api.VolumeRanges {
 	if c := s.set.Find(name); c != nil {
 		return lostRanges(c)
 	}
+	return nil
+}
+
+// isCutover reports whether a clone is the destination of an instant cutover.
+func isCutover(spec *clone.Spec) bool {
+	return strings.HasPrefix(spec.Name, api.CutoverClonePrefix) && !spec.ReadOnly
+}
+
+// CutoverClone describes the clone of the instant cutover at a point, or returns nil.
+func (s *CloneManager) CutoverClone(point ident.Point) *api.MigrationClone {
+	set, err := s.clonesUp()
+	if err != nil {
+		return nil
+	}
+
+	for _, c := range set.List() {
+		if spec := c.Spec(); isCutover(spec) && spec.Point == point {
+			return s.Destination(spec.Name)
+		}
+	}
+	return nil
+}
+
+// recordCutoverDisks lets the node find the complete disks of an instant cutover after their clone
+// is deleted. It does nothing for other clones.
+func (s *CloneManager) recordCutoverDisks(c *clone.Clone) error {
+	spec, node := c.Spec(), s.cluster.LocalNode
+	if node == nil || !isCutover(spec) || !c.Filled() {
+		return nil
+	}
+
+	for _, v := range spec.Volumes {
+		info, err := os.Stat(v.Place)
+		if err != nil { // the operator has moved the file, or the volume has none
+			continue
+		}
+
+		left := disk.Left{
+			ID:     spec.ID,
+			Kind:   disk.Raw,
+			Place:  v.Place,
+			Point:  spec.Point,
+			Time:   time.Now().UTC(),
+			Filled: true,
+		}
+		if info.Mode()&os.ModeDevice != 0 {
+			left.Kind = disk.Block
+		}
+
+		if err := node.StoreLeftDisk(v.ID, left); err != nil {
+			return err
+		}
+	}
+
 	return nil
 }

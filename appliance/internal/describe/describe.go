@@ -170,6 +170,13 @@ func FailedOver(g *rpc.GroupStatus) bool {
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 
+// HandedOver reports whether a group was handed over, and no gateway has taken it since.
+func HandedOver(g *rpc.GroupStatus) bool {
+	head, headErr := rpc.ToPoint(g.GetHead())
+	holder, holderErr := rpc.ToUUID(g.GetGateway())
+	return headErr == nil && holderErr == nil && chain.HandedOver(head, holder)
+}
+
 // DescribeRelocation returns what a provider knows about a group that was cut over or failed over.
 // It returns nil while a gateway holds the group.
 func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
@@ -182,6 +189,8 @@ func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 // Relocation is like DescribeRelocation for a group that is known to have left its home.
 func Relocation(g *rpc.GroupStatus) *api.Elsewhere {
 	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g) || Adopted(g)}
+	e.Node = g.GetMachine().GetLive().GetNode()
+	e.Handover = HandedOver(g)
 	if Served(g) {
 		e.From = HomeName(g)
 	}

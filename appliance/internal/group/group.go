@@ -59,7 +59,7 @@ type Group struct {
 	scrambled scrambleCounts
 
 	operations      []Operation
-	cutoverDone     atomic.Bool
+	cutoverTo       atomic.Pointer[Destination] // nil unless the latest migration is done
 	migrationClosed atomic.Bool
 	protector       atomic.Pointer[Protector] // nil unless the group is the copy of a machine
 

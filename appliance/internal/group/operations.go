@@ -82,8 +82,15 @@ func (g *Group) CutoverRunning() bool {
 	return running
 }
 
-// SetCutoverDone records whether the group's latest migration has finished its cutover.
-func (g *Group) SetCutoverDone(done bool) { g.cutoverDone.Store(done) }
+// Destination is the place to which a cutover has moved a group.
+type Destination struct {
+	Node     string // the node that has the disks; empty for a handover
+	Handover bool
+}
+
+// SetCutoverDone records the destination of the group's latest migration, or nil unless that has
+// finished its cutover.
+func (g *Group) SetCutoverDone(to *Destination) { g.cutoverTo.Store(to) }
 
 // SetMigrationClosed records whether an operator has closed the group's latest migration.
 func (g *Group) SetMigrationClosed(closed bool) { g.migrationClosed.Store(closed) }
@@ -92,7 +99,7 @@ func (g *Group) SetMigrationClosed(closed bool) { g.migrationClosed.Store(closed
 // is still running after its point of no return counts, because an instant cutover runs until its
 // disks are filled. One that has stopped there needs an operator, and does not count.
 func (g *Group) Moved() bool {
-	return errors.Is(g.Diverged.Get(), ErrMoved) && (g.CutoverRunning() || g.cutoverDone.Load())
+	return errors.Is(g.Diverged.Get(), ErrMoved) && (g.CutoverRunning() || g.cutoverTo.Load() != nil)
 }
 
 // MoveDestination returns the group that a volume is moving to, or "" if no move of it is running.

@@ -194,7 +194,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		}
 		why, action = "it was failed over, and gateway "+e.Holder+" "+duty, e.Action()
 	case e != nil:
-		why, action = "it was failed over, and nothing protects its machines", e.Action()
+		why, action = "it was failed over, and "+e.Protection(), e.Action()
 	case errors.Is(err, ErrMoved):
 		why = "its cutover is not finished"
 	case errors.Is(err, rpc.ErrStaleTerm), errors.Is(err, rpc.ErrOwned):

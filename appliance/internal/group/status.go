@@ -256,6 +256,14 @@ func (g *Group) DescribeRelocation() *api.Elsewhere {
 	if !out.FailedOver && !g.Moved() {
 		return nil
 	}
+
+	// The cluster records neither the destination of every cutover nor the machine's definition.
+	out.Defined = g.localMachine() != ""
+	if to := g.cutoverTo.Load(); to != nil && !out.FailedOver {
+		out.Node = cmp.Or(to.Node, out.Node)
+		out.Handover = to.Handover
+		out.Local = g.Cluster.LocalNode != nil && g.Cluster.LocalNode.Name() == to.Node
+	}
 	return out
 }
 

@@ -14,6 +14,7 @@ import (
 var (
 	twoCopies      = effect{api.SeverityRisk, api.RecoveryUnprotected, api.MachineTwoCopies}
 	unprotected    = effect{api.SeverityRisk, api.RecoveryUnprotected, api.MachineUnprotected}
+	movedAway      = effect{api.SeverityWarning, api.RecoveryUnprotected, api.MachineUnprotected}
 	behind         = effect{api.SeverityRisk, api.RecoveryBehind, api.MachineOverdue}
 	standbyFailed  = effect{api.SeverityRisk, api.RecoveryStandbyFailed, api.MachineAtRisk}
 	standbyMissing = effect{api.SeverityRisk, api.RecoveryStandbyMissing, api.MachineAtRisk}
@@ -69,10 +70,10 @@ func (j *judgement) checkPlace() bool {
 	case e.Holder != "", !e.FailedOver && j.Standby == api.StandbyNone:
 		j.add(finding{effect: retired, text: e.Text()})
 	case e.FailedOver:
-		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was failed over, and nothing protects its machines", e.Action())
-	default:
-		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was cut over, and nothing protects its machines",
-			api.Steps(e.Action(), api.Step("if they need no protection from Weir"+onGateway(j.Group), "weir migrate close "+shell.Word(j.Group.Name))))
+		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was failed over, and "+e.Protection(), e.Action())
+	default: // the operator has asked for this state, so it raises an alert, but is no fault
+		dismiss := api.Step("if the data needs no protection from Weir"+onGateway(j.Group), "weir migrate close "+shell.Word(j.Group.Name))
+		j.report(movedAway, api.RuleUnprotected, "group "+j.name+" was cut over, and "+e.Protection(), api.Steps(e.Action(), dismiss))
 	}
 
 	return false

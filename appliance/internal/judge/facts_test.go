@@ -110,7 +110,10 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		if r.AtRisk() && (!strings.Contains(r.Reason, "shop") || !strings.Contains(r.Action, "\n  weir ")) {
 			t.Errorf("%s: the reason %q must name the group, and the advice %q must have a command", name, r.Reason, r.Action)
 		}
-		if standing := (api.Status{Groups: groups}).Glances()[0].Standing; r.AtRisk() && (standing == api.InStep || standing == api.MovedAway) {
+		if r.Degraded() != (r.AtRisk() && name != "cut over") {
+			t.Errorf("%s: the health is %+v", name, r.Health())
+		}
+		if standing := (api.Status{Groups: groups}).Glances()[0].Standing; r.Degraded() && (standing == api.InStep || standing == api.MovedAway) {
 			t.Errorf("%s: the group is listed as %q", name, standing)
 		}
 	}

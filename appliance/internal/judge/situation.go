@@ -200,6 +200,9 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	isCopying := func(m Member) bool { return m.FirstCopy }
 	copying, moved := v.filter(isCopying), v.filter(func(m Member) bool { return m.Away })
 	unknown := v.filter(func(m Member) bool { return m.State == api.MachineUnknown })
+	unserved := v.filter(func(m Member) bool {
+		return m.State == api.MachineMoved && m.Kind == "" && m.Recovery.AtRisk() && st.Role != api.RoleAll
+	})
 
 	atRisk := v.filter(func(m Member) bool {
 		return m.State != api.MachineProtected && m.State != api.MachineUnknown && m.State != api.MachineMoved && !isCopying(m)
@@ -228,6 +231,12 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	case len(unknown) > 0:
 		w = v.about(api.SiteUnknown, "warning", unknown)
 		w.Text, w.Advice = sentence("it is not known whether "+w.machines("is", "are")+" protected"), sentence("machine "+unknown[0].Name+": "+unknown[0].Reason)
+	case len(unserved) > 0:
+		w = v.about(api.SiteMoved, "info", unserved)
+		w.Text = sentence(w.machines("was", "were") + " moved to the standby site")
+		w.Advice = "No gateway serves or protects the volumes there yet."
+		w.step(api.StepProtect, "Serve the volumes", "/failover", "failover", unserved[0].Group, "--serve")
+		w.atNode(unserved[0].Live.Node)
 	case len(moved) > 0:
 		w = v.about(api.SiteMoved, "info", moved)
 		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."

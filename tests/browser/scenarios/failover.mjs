@@ -50,10 +50,10 @@ await scenario(async () => {
     await sees(page, "#fleet tbody tr", /gw\/mail.*Lagging.*up to/);
   });
 
-  await step("a group that was cut over is unprotected", page, async () => {
+  await step("a group that was cut over is no fault", page, async () => {
     await atGateway("migrate", "start", "erp");
     await atGateway("migrate", "cutover", "erp");
-    await banner("gw/erp was cut over, and nothing protects its machines; 2 more groups are at risk", "gw/erp");
+    await sees(page, "#fleet tbody tr", /gw\/erp.*Moved.*nothing protects its volumes/);
     await accessible(page, "overview-at-risk");
   });
 
@@ -67,7 +67,7 @@ await scenario(async () => {
     await page.getByRole("link", { name: "Recovery", exact: true }).click();
     await page.getByRole("link", { name: "Fail over", exact: true }).click();
     await sees(page, "main", "is not known to be gone");
-    if (await page.locator("input:checked").count()) throw new Error("a group of a running gateway is selected");
+    if (await page.locator("form:has([data-confirm]) input:checked").count()) throw new Error("a group of a running gateway is selected");
   });
 
   await step("the site is lost", page, async () => {
@@ -98,6 +98,6 @@ await scenario(async () => {
 
   await step("the failed-over groups are unprotected", page, async () => {
     await page.goto("/");
-    await sees(page, "#fleet tbody tr", /gw\/shop.*Needs attention.*failed over: nothing protects its machines/);
+    await sees(page, "#fleet tbody tr", /gw\/shop.*Needs attention.*failed over: nothing protects its volumes/);
   });
 });

@@ -88,7 +88,8 @@ await scenario(async () => {
     await sees(page, "#act", "Weir has detached the disks");
     const disk = readFileSync(facts.standby + "/" + readdirSync(facts.standby).find((name) => name.endsWith(".img")));
     if (!disk.equals(Buffer.alloc(8 << 20).fill(7, 0, 1 << 20))) throw new Error("the destination lacks what the host has written");
-    await ask("degraded");
+    await sees(page, "#act", "in the console of p1");
+    await ask("healthy");
   });
 
   await step("closing the migration leaves no problem at either site", page, async () => {

@@ -139,8 +139,6 @@ await scenario(async () => {
     await page.getByRole("button", { name: "Cancel migration" }).click();
     await page.getByRole("button", { name: "Start migration" }).click();
     await sees(page, "#hint", "The destination is in sync");
-    await page.getByRole("button", { name: "Create test snapshot" }).click();
-    await sees(page, ".outcome", "is created");
     await accessible(page, "migration-following");
   });
 
@@ -151,17 +149,14 @@ await scenario(async () => {
     await sees(page, "#steps", "done in");
     await sees(page, "#where", "Moved");
     await sees(page, "#act", "weir migrate domain");
-    await page.locator("#after-move summary").click();
-    await sees(page, "#act", "Nothing protects the machines there");
-    await sees(page, "#c-protect", "destination.raw");
-    await sees(page, "#c-back", "weir failback");
+    await sees(page, "#act", "The group has moved, and nothing protects its volumes");
+    await sees(page, "#after-move", "weir group takeover main");
     await accessible(page, "migration-done");
   });
 
-  await step("after the move, the overview says that nothing protects the machine", page, async () => {
+  await step("after the move, the overview says that nothing protects the volumes", page, async () => {
     await page.getByRole("link", { name: "Overview" }).click();
-    await sees(page, "#health", "nothing protects its machines");
-    await sees(page, ".word", "Moved");
+    await sees(page, ".word", "Moved: nothing protects its volumes");
     await accessible(page, "overview-moved");
   });
 });

@@ -46,7 +46,7 @@ await scenario(async () => {
 
   await step("its volume is served", page, async () => {
     await sees(page, "main", "Attach volume share");
-    const uri = await page.getByRole("region", { name: "serves gw1/files" }).locator("pre").first().innerText();
+    const uri = await page.locator("h3:text('Attach volume share') + div pre").innerText();
     const { code, out } = await run("qemu-io", "-f", "raw", uri.trim(), "-c", "write 0 4k").done;
     if (code !== 0) throw new Error(out);
     await page.reload();

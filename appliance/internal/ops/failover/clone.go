@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -27,6 +28,7 @@ type Clones interface {
 	CheckDestination(ctx context.Context, p *rpc.PointInfo, in api.CloneCreate) error
 	ServeDestination(ctx context.Context, p *rpc.PointInfo, in api.CloneCreate) error
 	Destination(name string) *api.MigrationClone
+	CutoverClone(point ident.Point) *api.MigrationClone
 	KeepFilling(name string, done func() error)
 	LostBlocks(name string) api.VolumeRanges
 	AttachedTo(name string) string

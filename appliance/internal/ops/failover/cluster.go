@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -66,6 +67,9 @@ type StandbyDisks interface {
 	// DetachDisk returns when the disk's node has closed it, and can be repeated. After
 	// rpc.ErrInUse, the disk is still attached.
 	DetachDisk(ctx context.Context, d api.Disk) error
+	// LeftDisk returns the disk of a volume that this node has most recently handed out, or the
+	// zero value.
+	LeftDisk(volume ident.VolumeID) (disk.Left, error)
 }
 
 // ClusterOf returns the Cluster that c is connected to.
@@ -133,6 +137,10 @@ func (c clusterAdapter) CompareDisk(ctx context.Context, d api.Disk, report func
 
 func (c clusterAdapter) DetachDisk(ctx context.Context, d api.Disk) error {
 	return cluster.PromoteDisk(ctx, c.client, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+}
+
+func (c clusterAdapter) LeftDisk(volume ident.VolumeID) (disk.Left, error) {
+	return c.client.LocalNode.LeftDisk(volume)
 }
 
 func (c clusterAdapter) SuspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {

@@ -8,11 +8,33 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // qemuWriteLock is the byte of an image that QEMU locks while it may write to it
 // (RAW_LOCK_PERM_BASE + 1 in block/file-posix.c).
 const qemuWriteLock = 101
+
+// checkFree returns an error if another program uses a file or device. If a clone of this process
+// has it open, only QEMU can be detected.
+func checkFree(path string, cloned bool) error {
+	if qemuWrites(path) {
+		return fmt.Errorf("a VM is running on %s", path)
+	}
+	if cloned {
+		return nil
+	}
+
+	f, err := vfs.OS{}.Claim(path)
+	switch {
+	case errors.Is(err, vfs.ErrLocked):
+		return err
+	case err != nil: // the gateway may have other permissions, and reports its own error
+		return nil
+	}
+	return f.Close()
+}
 
 // qemuWrites reports whether a QEMU process has the file or device open for writing. It takes no
 // lock itself.

@@ -6,7 +6,8 @@
 // at the newest point for the volumes that have no standby disk.
 //
 // A request to serve a group of attached volumes first asks the gateways of the node's site which
-// of them could. After the failover, it gives the group and its disks to that gateway.
+// of them could. After the failover, it gives the group and its disks to that gateway. A group
+// that was cut over needs no failover, and is served from the disks of its cutover.
 //
 // The cluster's record of a machine says which node has failed it over, and to which disks. It gets
 // them before they are released, and every node consults it. The node's own files only hold the

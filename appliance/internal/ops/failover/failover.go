@@ -136,8 +136,11 @@ func (f *failover) allowed() error {
 
 	switch contact.State(f.plan.Contact) {
 	case contact.Moved:
-		return api.Advise(fmt.Errorf("%w: group %s was cut over, so its machines have already left gateway %s", api.ErrConflict, f.plan.Name, f.plan.Gateway),
-			"if that cutover cannot be finished, add --force")
+		advice := "if that cutover cannot be finished, add --force"
+		if f.plan.Kind == "" {
+			advice = api.Steps(api.Step("to serve its volumes", api.ServeCommand(f.plan.Name)), advice)
+		}
+		return api.WithAdvice(fmt.Errorf("%w: group %s was cut over, so it has already left gateway %s", api.ErrConflict, f.plan.Name, f.plan.Gateway), advice)
 	case contact.Online:
 		return api.Advise(fmt.Errorf("%w: gateway %s was online within the last %s, and a failover loses the writes that it has not sent", api.ErrConflict, f.plan.Gateway, contact.UnreachableAfter),
 			"a migration at the gateway loses nothing; to fail over anyway, add --force")

@@ -28,6 +28,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -48,6 +49,7 @@ type fakeSite struct {
 	groups                   []*rpc.GroupStatus
 	points                   []*rpc.PointInfo
 	disks                    []api.Disk
+	left                     map[ident.VolumeID]disk.Left
 	served                   map[string]*api.MigrationClone
 	filling                  map[string]func() error
 	host                     string // has attached every clone
@@ -329,6 +331,10 @@ func (s *fakeSite) Destination(name string) *api.MigrationClone {
 	}
 	return nil
 }
+
+func (s *fakeSite) CutoverClone(ident.Point) *api.MigrationClone { return s.Destination("cutover-1") }
+
+func (s *fakeSite) LeftDisk(v ident.VolumeID) (disk.Left, error) { return s.left[v], nil }
 
 func (s *fakeSite) KeepFilling(name string, done func() error) {
 	defer s.lock()()

@@ -146,6 +146,7 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 
 		before, known := len(out), false
 		var damage error
+		var cutOver []string
 		for _, g := range s.groups {
 			if serve && describe.Served(g) && describe.HomeGateway(g) == name {
 				out = append(out, g)
@@ -167,6 +168,10 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 				continue
 			}
 
+			if p.State == api.FailoverMoved && !p.Retired && !describe.HandedOver(g) {
+				cutOver = append(cutOver, p.Name)
+			}
+
 			_, here := s.recordedLoss(g)
 			if p.State != api.FailoverMoved && !p.Retired && !s.elsewhere(g) && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
 				out = append(out, g)
@@ -178,6 +183,9 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 			return nil, err
 		case len(out) == before && damage != nil:
 			return nil, damage
+		case len(out) == before && serve && len(cutOver) > 0: // a machine may need their disks
+			return nil, api.WithAdvice(fmt.Errorf("%w: the groups of gateway %s were cut over, and are served only if you name them", api.ErrConflict, name),
+				api.Step("to serve them", "weir failover "+shell.Join(cutOver...)+" --serve"))
 		case len(out) == before && serve:
 			return nil, api.Advise(fmt.Errorf("%w: gateway %s has no attached volumes to serve", api.ErrConflict, name), "%s", listAdvice)
 		case len(out) == before:

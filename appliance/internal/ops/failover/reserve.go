@@ -11,8 +11,6 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/recovery/serveorder"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/raftstore/disk"
-	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -149,8 +147,7 @@ func (v *serving) reserveMoved() {
 
 	for _, d := range v.disks {
 		content, found := contentAt(v.group.GetHead(), v.group.GetVolumes(), d.GetVolume())
-		volume := chain.VolumeState{Volume: content.Volume, Size: content.Size, State: content.State}
-		unchanged := d.GetKind() == "block" || disk.Unwritten(d.GetPath(), content.Point, volume)
+		unchanged := d.GetKind() == "block" || v.unwritten(d)
 		if found && unchanged {
 			rec.add(d.GetPath(), content)
 		}

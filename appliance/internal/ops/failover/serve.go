@@ -43,6 +43,8 @@ type serving struct {
 	stage  servingStage
 	disks  []*rpc.MachineDisk // none if the gateway copies the group
 	result api.Served
+
+	cutoverClone string // the clone of an instant cutover that still has the disks open
 }
 
 // serve fails the groups over, and gives them to gateways.
@@ -54,6 +56,7 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 		all[i] = &serving{failover: b[i], coordinator: s, request: in}
 		errs[i] = all[i].check(ctx)
 		all[i].warnOfPartial()
+		all[i].warnOfWrites()
 		all[i].reserveMoved() // also if no gateway qualifies yet, so that a later attempt notices any writes
 	})
 
@@ -121,6 +124,12 @@ func (v *serving) handOver(ctx context.Context) error {
 		v.disks = nil
 	} else if v.stage == stageFailover {
 		if err := v.completeDisks(ctx); err != nil {
+			return err
+		}
+	}
+
+	if v.cutoverClone != "" { // only one program may write to the disks
+		if err := v.site.clones.DeleteClone(ctx, v.cutoverClone, false); err != nil {
 			return err
 		}
 	}

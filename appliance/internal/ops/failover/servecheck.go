@@ -46,6 +46,9 @@ func (v *serving) check(ctx context.Context) error {
 		if err := v.findMovedDisks(); err != nil {
 			return err
 		}
+		if err := v.checkUnused(v.disks); err != nil {
+			return err
+		}
 		return v.chooseGateway(ctx, nil)
 	}
 
@@ -57,6 +60,11 @@ func (v *serving) check(ctx context.Context) error {
 	}
 
 	v.disks = v.plannedDisks()
+	if v.plan.State == api.FailoverDone && v.plan.Clone == nil {
+		if err := v.checkUnused(v.disks); err != nil {
+			return err
+		}
+	}
 	if err := v.chooseGateway(ctx, noDisks); err != nil {
 		return err
 	}
@@ -131,21 +139,21 @@ func volumeNames(g *rpc.GroupStatus) (names []string) {
 	return names
 }
 
-// findMovedDisks sets the disks that a cutover has detached. The cluster knows them only for a
-// group that has a record.
-func (v *serving) findMovedDisks() error {
-	live := v.group.GetMachine().GetLive()
-	for _, name := range volumeNames(v.group) {
-		i := slices.IndexFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return d.GetVolume() == name && d.GetNode() == v.site.node })
-		path := v.in.Disks[name]
-		if path == "" && i >= 0 && live.GetCutover() {
-			path = live.GetDisks()[i].GetPath()
+// checkUnused refuses disks that were handed out, and that another program uses. The gateway checks
+// that too, but only when it has been given the group.
+func (v *serving) checkUnused(disks []*rpc.MachineDisk) error {
+	if v.assigned() != "" { // that gateway may have opened them
+		return nil
+	}
+
+	for _, d := range disks {
+		if d.GetNode() != v.site.node {
+			continue
 		}
-		if path == "" {
-			return api.Advise(fmt.Errorf("%w: group %s was cut over, and this node does not know the disk of volume %s", api.ErrConflict, v.plan.Name, name),
-				"add --disk %s=PATH", shell.Word(name))
+		if err := checkFree(d.GetPath(), v.cutoverClone != ""); err != nil {
+			return api.Advise(fmt.Errorf("%w: the disk of volume %s is in use: %w", api.ErrConflict, d.GetVolume(), err),
+				"shut down the machine or the program that uses it, and repeat the command; the volume keeps its writes")
 		}
-		v.disks = append(v.disks, &rpc.MachineDisk{Volume: name, Kind: kindOf(path), Path: path, Node: v.site.node})
 	}
 
 	return nil
@@ -158,6 +166,10 @@ func (v *serving) plannedDisks() []*rpc.MachineDisk {
 // mayCopy reports whether a copy of the newest point is as good as the disks. Disks that were
 // handed out may have newer data.
 func (v *serving) mayCopy() bool {
+	if v.stage == stageMoved {
+		return v.request.unwritten || v.movedUnwritten()
+	}
+
 	written := describe.HasLeft(v.group) && handedOut(v.group.GetMachine().GetLive())
 	return v.request.unwritten || (v.point == nil && len(v.in.Disks) == 0 && !written)
 }

@@ -17,7 +17,7 @@ func (s *Migrator) CloseMigration(ctx context.Context, group string) (api.Migrat
 	if err := x.close(); err != nil {
 		return api.Migration{}, err
 	}
-	x.g.Event("info", "migration.closed", "the migration of group "+x.g.Name+" was closed; its machines need no protection from Weir")
+	x.g.Event("info", "migration.closed", "the migration of group "+x.g.Name+" was closed; its data needs no protection from Weir")
 	return x.show(ctx)
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/target/stall"
 )
 
@@ -130,7 +131,7 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 	volumes := c.g.Path.Volumes()
 	if len(volumes) == 0 {
 		return api.WithAdvice(fmt.Errorf("%w: the group has no volume", api.ErrConflict),
-			api.Step("end the migration with", "weir migrate abort"+api.GroupArgument(c.g.Name)))
+			api.Step("end the migration with", "weir migrate abort "+shell.Word(c.g.Name)))
 	}
 
 	var have []api.Disk
@@ -153,7 +154,7 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 
 		if !covered {
 			return api.WithAdvice(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
-				api.Step("cancel the migration with", "weir migrate abort"+api.GroupArgument(c.g.Name)),
+				api.Step("cancel the migration with", "weir migrate abort "+shell.Word(c.g.Name)),
 				"then give the volume a standby disk or a path, and start it again")
 		}
 	}
@@ -274,8 +275,8 @@ func explainTimeout(ctx context.Context, group string, err error) error {
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
 	return api.WithAdvice(err,
-		api.Step("to see what slows it down, run", "weir group lag"+api.GroupArgument(group)),
-		api.Step("cut over when the estimated pause is shorter; to see the estimate, run", "weir migrate status"+api.GroupArgument(group)))
+		api.Step("to see what slows it down, run", "weir group lag "+shell.Word(group)),
+		api.Step("cut over when the estimated pause is shorter; to see the estimate, run", "weir migrate status "+shell.Word(group)))
 }
 
 // holdMax is how long writes are held for the last point. Hosts give up on disks that do not

@@ -44,7 +44,8 @@ func atDestination(ctx context.Context, groups *group.Set, name string) (api.Mig
 	}
 
 	head := describe.RPCPoint(g.GetHead())
-	out := api.Migration{Group: name, State: string(migrate.Done), Point: fmt.Sprint(head.End)}
+	out := api.Migration{Group: name, State: string(migrate.Done), Point: fmt.Sprint(head.End), Elsewhere: elsewhere}
+	elsewhere.Node = c.LocalNode.Name()
 	for _, v := range g.GetVolumes() {
 		volume, err := rpc.ToUUID(v.GetVolume())
 		if err != nil {

@@ -120,7 +120,7 @@ func (x *migration) WithdrawClone(ctx context.Context) error {
 	case errors.Is(err, rpc.ErrUnknown):
 	case errors.Is(err, rpc.ErrInUse):
 		return api.WithAdvice(fmt.Errorf("%w: the destination of the cutover is in use: %w", api.ErrConflict, err),
-			api.Step(fmt.Sprintf("shut down the machine there; then, to discard what it wrote, run at node %s", m.Clone.Node),
+			api.Step(fmt.Sprintf("shut down the machine there; then, to discard what it wrote, run on %s", m.Clone.Node),
 				"weir clone delete "+shell.Word(m.Clone.Name)+" --force"))
 	default:
 		cause := fmt.Sprintf("node %s may still serve %s for writing: it did not answer when group %s was taken back: %v",

@@ -53,7 +53,7 @@ func Resume(g *group.Group) error {
 		return err
 	}
 	x.shown.Store(x.current())
-	g.SetCutoverDone(x.state() == migrate.Done)
+	g.SetCutoverDone(destinationOf(x.current()))
 	g.SetMigrationClosed(x.state() == migrate.Done && x.current().Closed)
 	g.Attach("migration", x)
 	g.Gate.Watch(x.unfinished)
@@ -98,7 +98,7 @@ func (x *migration) Stop() error {
 // which publishes that copy.
 func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Migration, end func(), err error) {
 	inactive := api.WithAdvice(fmt.Errorf("%w: no migration is active", api.ErrConflict),
-		api.Step("start one with", "weir migrate start"+api.GroupArgument(x.g.Name)))
+		api.Step("start one with", "weir migrate start "+shell.Word(x.g.Name)))
 	if !x.current().Active() {
 		return nil, nil, nil, inactive
 	}
@@ -140,8 +140,21 @@ func (x *migration) current() *migrate.Migration {
 func (x *migration) setLocked(m *migrate.Migration) {
 	x.m = m
 	x.shown.Store(m)
-	x.g.SetCutoverDone(m.State == migrate.Done)
+	x.g.SetCutoverDone(destinationOf(m))
 	x.g.SetMigrationClosed(m.Closed)
+}
+
+// destinationOf returns nil unless m has finished its cutover.
+func destinationOf(m *migrate.Migration) *group.Destination {
+	switch {
+	case m == nil || m.State != migrate.Done:
+		return nil
+	case m.Clone != nil:
+		return &group.Destination{Node: m.Clone.Node}
+	case len(m.Disks) > 0:
+		return &group.Destination{Node: m.Disks[0].Node}
+	}
+	return &group.Destination{Handover: m.Handover}
 }
 
 // state returns the state of the latest migration, or "" if there never was one.
@@ -176,7 +189,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 	case migrate.Fenced:
 		err := fmt.Errorf("%w: migration %s is past its point of no return, and is not finished", group.ErrMoved, x.m.ID)
 		g.Diverge(err)
-		g.Event("error", "migration.fenced", api.Step(fmt.Sprintf("group %s is read-only: %v; continue with", g.Name, err), "weir migrate cutover"+api.GroupArgument(g.Name)))
+		g.Event("error", "migration.fenced", api.Step(fmt.Sprintf("group %s is read-only: %v; continue with", g.Name, err), "weir migrate cutover "+shell.Word(g.Name)))
 	}
 
 	return x, nil
@@ -233,7 +246,7 @@ func (s *Migrator) StartMigration(ctx context.Context, group string, in api.Migr
 		err = fmt.Errorf("%w: a migration is either instant or a handover", api.ErrInvalid)
 	case in.Instant:
 		if m.Clone, err = x.checkInstant(ctx, in); err == nil {
-			m.Clone.Name = "cutover-" + m.ID[:8]
+			m.Clone.Name = api.CutoverClonePrefix + m.ID[:8]
 			to += m.Clone.Node
 		}
 	case in.Handover:
@@ -375,7 +388,8 @@ func (x *migration) AbortForDecision(act string) error {
 	return nil
 }
 
-// Cutover implements admin.Migrations.
+// Cutover implements admin.Migrations. If the group is still fenced by a finished cutover, it
+// returns the result of that one, because a script repeats a command whose answer it has lost.
 func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
 	x, err := s.find(group)
 	if err != nil {
@@ -386,7 +400,7 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	if err != nil {
 		return api.Migration{}, err
 	}
-	if awaited && x.state() == migrate.Done {
+	if x.state() == migrate.Done && (awaited || x.g.Moved()) {
 		return x.show(ctx)
 	}
 	if err := x.cutOver(ctx, func(sys migrate.System) migrate.System { return sys }, report); err != nil {
@@ -420,7 +434,7 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 		return cutoverError(x.g.Name, m, err)
 	}
 
-	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes were first held", x.g.Name, m.Point, m.Downtime))
+	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over, %.1f s after its writes were first held", x.g.Name, m.Downtime))
 	if hosts := x.hosts(m); len(hosts) > 0 {
 		x.g.Event("warning", "migration.attached", api.DescribeHosts(hosts)+". Data that a host had only in its cache is not at the destination")
 	}
@@ -444,8 +458,8 @@ func cutoverError(group string, m *migrate.Migration, err error) error {
 	switch {
 	case m.State == migrate.Fenced:
 		return api.WithAdvice(err,
-			api.Step("the source is fenced; remove the cause and finish with", "weir migrate cutover"+api.GroupArgument(group)),
-			api.Step("or, if no machine has started at the destination, take the group back with", "weir group takeover"+api.GroupArgument(group)))
+			api.Step("the source is fenced; remove the cause and finish with", "weir migrate cutover "+shell.Word(group)),
+			api.Step("or, if no machine has started at the destination, take the group back with", "weir group takeover "+shell.Word(group)))
 	case errors.Is(err, migrate.ErrResume):
 		return api.Advise(err, "the cutover was rolled back, but applications on the source may still be stopped; start them, then %s", next)
 	}
@@ -457,7 +471,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	running, m := x.g.CutoverRunning(), x.current()
 	if m == nil {
 		return api.Migration{}, api.WithAdvice(fmt.Errorf("%w: the group has no migration", api.ErrNotFound),
-			api.Step("start one with", "weir migrate start"+api.GroupArgument(x.g.Name)))
+			api.Step("start one with", "weir migrate start "+shell.Word(x.g.Name)))
 	}
 
 	out := api.Migration{
@@ -508,7 +522,10 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		out.Disks = append(out.Disks, disk)
 	}
 
-	if e := x.g.DescribeRelocation(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
+	if m.State == migrate.Done && x.g.Moved() {
+		out.Elsewhere = x.g.DescribeRelocation()
+	}
+	if e := out.Elsewhere; e != nil && e.Holder == "" && !m.Handover {
 		out.Protect = api.ProtectCommand(e.From, out)
 		out.Return = e.ReturnCommand()
 	}

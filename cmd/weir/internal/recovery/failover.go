@@ -74,7 +74,7 @@ func FailoverCommand() *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		Long: "Run this on a provider node. Name a recovery plan to start its machines and serve its volumes.\n\n" +
 			"Name a volume, a group or a gateway, and add --serve, to have a gateway of the standby site serve attached volumes.\n" +
-			"The command then prints what each host must do.\n\n" +
+			"That also serves the volumes of a group after its cutover. The command then prints what each host must do.\n\n" +
 			"Without either, it only prepares the disks of the named machines, groups or gateways. All are checked first; if one is\n" +
 			"refused, nothing changes. Then each group is fenced, and one standby disk of each volume is brought to the newest recovery\n" +
 			"point and detached. Writes that the gateway had not sent are lost. Groups that you do not name are not affected.\n\n" +
@@ -165,7 +165,7 @@ func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.Jour
 		say(render.JournalNote(*journal, coverage))
 	}
 	if !journal.Usable() {
-		say(fmt.Sprintf("using point %d of %s, %s", p.End, pointtime.Zoned(p.Time), pointtime.Answer(p.Time, asked, coverage)))
+		say(fmt.Sprintf("using the point of %s, %s", pointtime.Zoned(p.Time), pointtime.Answer(p.Time, asked, coverage)))
 	}
 }
 
@@ -269,7 +269,7 @@ func pointText(p api.Point) string {
 	if p.Time.IsZero() {
 		return fmt.Sprint(p.End)
 	}
-	return fmt.Sprintf("%s (point %d)", output.Time(p.Time), p.End)
+	return output.Time(p.Time)
 }
 
 func showDryRun(p *output.Printer, list []api.Failover) {
@@ -292,7 +292,8 @@ func showDryRun(p *output.Printer, list []api.Failover) {
 	}
 
 	p.Line("\nnothing was changed; a failover would fence %s, and no other group", groupsText(list))
-	for _, gateway := range gatewaysOf(slices.DeleteFunc(slices.Clone(list), func(f api.Failover) bool { return !f.NeedsForce() })) {
+	unforced := func(f api.Failover) bool { return !f.NeedsForce() || f.State == api.FailoverMoved }
+	for _, gateway := range gatewaysOf(slices.DeleteFunc(slices.Clone(list), unforced)) {
 		p.Line("gateway %s is not known to be gone, so the failover needs --force", gateway)
 	}
 }
@@ -304,13 +305,17 @@ func showCloneDisks(p *output.Printer, c *api.MigrationClone) {
 }
 
 func showFailedOver(p *output.Printer, list []api.Failover) {
-	var released []api.Failover
+	var served, released []api.Failover
 	for _, f := range list {
 		if f.Served != nil {
-			showServed(p, f)
+			served = append(served, f)
 		} else {
 			released = append(released, f)
 		}
+	}
+
+	if len(served) > 0 {
+		showServed(p, served)
 	}
 	if len(released) > 0 {
 		showReleased(p, released)
@@ -319,7 +324,8 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 
 // showReleased describes groups that are failed over to plain disks.
 func showReleased(p *output.Printer, list []api.Failover) {
-	var start, serve, release, protect, home, revoke []string
+	var arrivals []api.Arrival
+	var release, revoke []string
 	for _, f := range list {
 		p.Line("group %s is failed over to %s", f.Name, pointText(f.Point))
 		if f.Newest.Digest != "" {
@@ -352,36 +358,18 @@ func showReleased(p *output.Printer, list []api.Failover) {
 			release = append(release, "weir clone delete "+shell.Word(f.Clone.Name))
 		}
 
-		start = append(start, f.StartCommand())
-
-		switch f.Kind {
-		case "":
-			serve = append(serve, api.ServeCommand(f.Name))
-			protect = append(protect, api.ProtectCommand(f.Name, f.Destination()))
-		case api.SourceVM:
-			home = append(home, api.Elsewhere{Machine: f.Machine, VM: true}.Command())
-		default:
-			protect = append(protect, api.Elsewhere{Machine: f.Machine}.Command())
-		}
+		arrivals = append(arrivals, f.Arrival())
 	}
 
 	for _, gateway := range gatewaysOf(list) {
 		revoke = append(revoke, "weir cluster revoke "+shell.Word(gateway))
 	}
 
-	p.Line("\nfenced: %s, and no other group\n", groupsText(list))
-	steps := []string{api.Step("make sure that the old machines are off; then print a libvirt definition for each, review it, and start it", start...)}
-	if len(serve) > 0 {
-		steps = append(steps, api.Step("or, if hosts attach the volumes, have a gateway of this site serve and protect them", serve...))
-	}
+	p.Line("\nfenced: %s, and no other group", groupsText(list))
+	p.Line("nothing protects the data on these disks yet\n")
+	steps := []string{api.ArrivalAdvice(arrivals...)}
 	if len(release) > 0 {
 		steps = append(steps, api.Step("when weir failover shows that the new disks are complete, shut the machine down and delete its clone; the disks stay", release...))
-	}
-	if len(home) > 0 {
-		steps = append(steps, api.Step("once a VM runs, protect it again and prepare its return", home...))
-	}
-	if len(protect) > 0 {
-		steps = append(steps, api.Step("nothing protects the machines now; to protect them again, run this on a gateway that can reach the disks", protect...))
 	}
 
 	render.Advice(p, "", api.Steps(append(steps,

@@ -22,19 +22,20 @@ func MigrateCommand() *cobra.Command {
 
 	c := &cobra.Command{
 		Use:   "migrate",
-		Short: "Move a group's machines to their standby disks without losing data",
-		Long: "A migration moves the machines of a group from their volumes on this gateway to their standby disks. First give each\n" +
-			"volume a standby disk: weir disk add VOLUME raw /path/to/disk.img. Then use:\n\n" +
+		Short: "Move volumes or machines to their standby disks without losing data",
+		Long: "A migration moves the volumes of a group from this gateway to their standby disks. First give each volume a\n" +
+			"standby disk: weir disk add VOLUME raw /path/to/disk.img. Then use:\n\n" +
 			"  start     checks that every volume has a usable standby disk; with --instant, that a node can serve the volumes\n" +
 			"  status    shows the time left for the first sync, and then how long a cutover would pause writes\n" +
 			"  cutover   sends the backlog, throttling hosts if necessary; runs the hook quiesce, pauses writes, sends the\n" +
 			"            last ones, compares the state hashes of both sides, fences the source, releases the disks, and runs\n" +
 			"            the hook start. After --instant, the machine starts on a clone, which fills its disks in the background\n" +
 			"  abort     cancels the migration; the standby disks are still updated\n" +
-			"  close     after the cutover, ends the alert that nothing protects the machines\n\n" +
+			"  close     after the cutover, ends the alert that nothing protects the data\n\n" +
+			"After the cutover, weir failover VOLUME --serve on the destination's node serves the volumes there, protected again.\n\n" +
 			"The hooks quiesce, resume and start are programs in DATA/hooks on the gateway, or in DATA/hooks/groups/GROUP for groups\n" +
 			"other than main. If a cutover fails or is interrupted before the source is fenced, it is rolled back and the source\n" +
-			"keeps running. After that point, repeat the command to finish it.",
+			"keeps running. After that point, repeat the command to finish it. Repeating a finished cutover prints its result.",
 	}
 
 	r.AddFlags(c)
@@ -90,7 +91,6 @@ func startMigrationCommand(r *cli.Remote) *cobra.Command {
 }
 
 func showMigration(p *output.Printer, m api.Migration) {
-	group := api.GroupArgument(m.Group)
 	p.Line("group %s: %s, since %s", m.Group, m.State, output.Time(m.Started))
 	if m.Error != "" {
 		p.Line("  %s", m.Error)
@@ -119,7 +119,7 @@ func showMigration(p *output.Printer, m api.Migration) {
 	}
 
 	if m.Clone != nil {
-		showMigrationClone(p, m.Clone)
+		showMigrationClone(p, m)
 	}
 	if len(m.Steps) > 0 {
 		p.Line("  cutover:")
@@ -138,41 +138,24 @@ func showMigration(p *output.Printer, m api.Migration) {
 	}
 
 	if m.Cutover != nil {
-		showTrial(p, m)
-		render.Advice(p, "  ", api.Step("to move the machines, run", "weir migrate cutover"+group))
+		render.Advice(p, "  ", api.Step("to move the group, run", "weir migrate cutover "+shell.Word(m.Group)))
 	}
-
 	if m.State == "done" {
-		p.Line("  writes waited %.2f s; the destination has everything up to point %s", m.Downtime, m.Point)
-		if !m.Handover {
-			render.Advice(p, "  ", api.Step("start the machine there; to print its definition, run", "weir migrate domain"+group))
-		}
-	}
-
-	if m.Protect != "" {
-		p.Line("  nothing protects it there; to protect it again, run this on a gateway that can reach the disks:")
-		p.Line("    %s", m.Protect)
-		p.Line("  %s", api.ProtectorAdvice)
-		if m.Return != "" { // an earlier release does not send it
-			p.Line("  to bring it back afterwards, run this on a provider node:")
-			p.Line("    %s", m.Return)
-		}
-		p.Line("  or, to discard what it writes there, run this here:")
-		p.Line("    weir group takeover%s", group)
+		showCutoverResult(p, m)
 	}
 }
 
-func showTrial(p *output.Printer, m api.Migration) {
-	if volume, node := m.Trial(); volume != "" {
-		clone := "trial-run"
-		if m.Group != api.DefaultGroup { // a node has each clone name once
-			clone += "-" + m.Group
-		}
-		p.Line("  test the machines on a clone first, which node %s serves if it has the setting serve_nbd:", node)
-		p.Line("    weir snapshot create %s@trial", shell.Word(volume))
-		p.Line("  then run this on that node:")
-		p.Line("    weir snapshot serve %s@trial --all-volumes --writable --name %s", shell.Word(volume), shell.Word(clone))
-		p.Line("    weir migrate domain --clone %s", shell.Word(clone))
+func showCutoverResult(p *output.Printer, m api.Migration) {
+	if m.Downtime > 0 { // a node does not know it
+		p.Line("  writes waited %.2f s; the destination has every write", m.Downtime)
+	}
+
+	switch {
+	case m.Elsewhere != nil:
+		p.Line("  the group has moved, and %s", m.Elsewhere.Protection())
+		render.Advice(p, "  ", m.Advice())
+	case m.Protect != "": // a gateway of an earlier release
+		render.Advice(p, "  ", api.Step("to protect the disks again, run on a gateway that can reach them", m.Protect))
 	}
 }
 
@@ -189,7 +172,8 @@ func showMigrationPlan(p *output.Printer, plan *api.MigrationPlan) {
 	}
 }
 
-func showMigrationClone(p *output.Printer, c *api.MigrationClone) {
+func showMigrationClone(p *output.Printer, m api.Migration) {
+	c := m.Clone
 	state := "not served yet"
 	switch {
 	case c.Error != "":
@@ -205,10 +189,16 @@ func showMigrationClone(p *output.Printer, c *api.MigrationClone) {
 		p.Row("    "+v.Volume, v.Place, v.Attach.NBD, v.Attach.ISCSI)
 	}
 
-	if c.Total == 0 {
-		render.Advice(p, "  ", api.Step("access rules apply at "+c.Node+" too, and must admit the new host; to see them, run", "weir volume access show VOLUME"))
+	if m.State == "following" {
+		var commands []string
+		for _, v := range c.Volumes {
+			commands = append(commands, "weir volume access show "+shell.Word(v.Volume))
+		}
+		render.Advice(p, "  ", api.Step("access rules apply at "+c.Node+" too, and must admit the new host; to see them, run", commands...))
 	}
-	if c.Filled {
-		render.Advice(p, "  ", api.Step(fmt.Sprintf("when the machine runs on the disks themselves, run at %s", c.Node), "weir clone delete "+shell.Word(c.Name)))
+
+	// Serving the volumes deletes the clone.
+	if c.Filled && (m.Elsewhere == nil || m.Elsewhere.StartsMachine()) {
+		render.Advice(p, "  ", api.Step("when the machine runs on the disks themselves, run on "+c.Node, "weir clone delete "+shell.Word(c.Name)))
 	}
 }

@@ -144,16 +144,19 @@ func showRun(p *output.Printer, run api.Run) {
 	_ = runreport.Text(&text, run) // writing to memory cannot fail
 	printLines(p, text.String())
 
-	var volumes []api.ServedVolume
+	var groups []api.Served
 	for _, m := range run.Machines {
-		if m.Served != nil {
-			volumes = append(volumes, m.Served.Volumes...)
+		if m.Served != nil && len(m.Served.Volumes) > 0 {
+			groups = append(groups, *m.Served)
 		}
 	}
 
-	if len(volumes) > 0 {
+	if len(groups) > 0 {
 		p.Line("")
-		showHostSteps(p, volumes)
+		showHostSteps(p, groups)
+		if run.Kind != api.RunMove {
+			showSecretSteps(p, groups)
+		}
 		render.Advice(p, "", api.Step("to come home later, run on node "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
 	}
 }

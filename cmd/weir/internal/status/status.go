@@ -94,6 +94,7 @@ func showStatus(p *output.Printer, s api.Status) {
 		}
 	}
 
+	showCutOver(p, s, others)
 	for _, l := range operationLines(s, math.MaxInt) {
 		p.Line("%s", l)
 	}
@@ -175,6 +176,29 @@ func notices(s api.Status) (headline api.Notice, others []api.Notice) {
 	return headline, all
 }
 
+// showCutOver names the groups that nothing protects since their cutover, unless one of the shown
+// alerts does, and gives the advice for the first. They do not affect the health.
+func showCutOver(p *output.Printer, s api.Status, shown []api.Notice) {
+	advice := ""
+	for _, g := range s.Groups {
+		if !unprotectedSinceCutover(g) {
+			continue
+		}
+		if !slices.ContainsFunc(shown, func(n api.Notice) bool { return n.Text == g.Recovery.Reason }) {
+			p.Line("  %s", g.Recovery.Reason)
+		}
+		advice = cmp.Or(advice, g.Recovery.Action)
+	}
+
+	if s.Health.Action == "" {
+		render.Advice(p, "  ", advice)
+	}
+}
+
+func unprotectedSinceCutover(g api.Group) bool {
+	return g.Elsewhere != nil && g.Recovery.AtRisk() && !g.Recovery.Degraded()
+}
+
 // headlineNotes returns the lines that follow the advice: the address of its runbook, and the
 // number of related alerts.
 func headlineNotes(s api.Status, n api.Notice) (lines []string) {
@@ -222,6 +246,8 @@ func listVolumes(p *output.Printer, s api.Status) {
 func nextStep(s api.Status) string {
 	switch {
 	case s.Health.Action != "", hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
+		return ""
+	case slices.ContainsFunc(s.Groups, unprotectedSinceCutover):
 		return ""
 	case len(s.Groups) == 1 && s.Groups[0].Elsewhere != nil:
 		return s.Groups[0].Elsewhere.Action()
