@@ -41,12 +41,14 @@ type Agent struct {
 	execute  Executor
 	wake     chan struct{}
 	reads    chan struct{} // a semaphore for parallelReads
+	sending  chan struct{} // holds a value during an exchange, so that reports arrive in their order
 
 	mu       sync.Mutex
 	state    State
 	fetched  time.Time           // when the exchange of state began
 	changed  time.Time           // of the latest Retry
 	attempts map[string]*attempt // the latest for each machine, by group
+	permits  int                 // counts the calls of ReportPermits
 }
 
 // attempt is one execution of a task.
@@ -58,6 +60,7 @@ type attempt struct {
 	urgent  bool // update has a result or a new error, which the coordinator does not have yet
 	retryAt time.Time
 	delay   time.Duration
+	permits int // Agent.permits when it began
 }
 
 // NewAgent returns an agent that does nothing until Run.
@@ -67,6 +70,7 @@ func NewAgent(exchange Exchanger, execute Executor) *Agent {
 		execute:  execute,
 		wake:     make(chan struct{}, 1),
 		reads:    make(chan struct{}, parallelReads),
+		sending:  make(chan struct{}, 1),
 		attempts: map[string]*attempt{},
 	}
 }
@@ -104,6 +108,31 @@ func (a *Agent) Retry() {
 	a.signal()
 }
 
+// ReportPermits sends the report of an authorization, whose permits must already be stored. No task
+// that has looked for its permit earlier reports afterwards that the permit is missing, because
+// every daemon would then ask for the authorization again.
+func (a *Agent) ReportPermits(ctx context.Context, report Report) error {
+	select {
+	case a.sending <- struct{}{}:
+		defer func() { <-a.sending }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
+	a.mu.Lock()
+	a.permits++
+	for group, at := range a.attempts {
+		if at.update.Unauthorized {
+			delete(a.attempts, group)
+		}
+	}
+	a.mu.Unlock()
+
+	defer a.Retry()
+	_, err := a.exchange(ctx, report)
+	return err
+}
+
 func (a *Agent) signal() {
 	select {
 	case a.wake <- struct{}{}:
@@ -124,10 +153,12 @@ func (a *Agent) Run(ctx context.Context) {
 			reported = time.Now()
 		}
 
+		a.sending <- struct{}{}
 		report, began := a.report(withProgress), time.Now()
 		if s, err := a.exchange(ctx, report); err == nil { // the status reports an unreachable cluster
 			a.receive(ctx, report, began, s, &tasks)
 		}
+		<-a.sending
 
 		select {
 		case <-ctx.Done():
@@ -185,7 +216,13 @@ func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s Sta
 	}
 
 	for _, o := range a.state.Orders {
-		at := &attempt{order: o, running: true, update: Update{Failback: o.Failback, Group: o.Group, Task: o.Task}}
+		at := &attempt{
+			order:   o,
+			running: true,
+			update:  Update{Failback: o.Failback, Group: o.Group, Task: o.Task},
+			permits: a.permits,
+		}
+
 		switch last := a.attempts[o.Group]; {
 		case o.Task == "":
 			continue
@@ -265,6 +302,9 @@ func (a *Agent) finish(at *attempt, result Result, err error) {
 		return
 	case err == nil:
 		at.update.Result = &result
+		return
+	case errors.Is(err, ErrUnauthorized) && at.permits != a.permits: // the permit may exist by now
+		at.urgent = false
 		return
 	case errors.Is(err, ErrUnauthorized):
 		at.update.Unauthorized = true

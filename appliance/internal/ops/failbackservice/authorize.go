@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -52,8 +53,11 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	}
 
 	proposals, err := s.proposeAll(ctx, &run, orders, in)
-	if err != nil || len(proposals) == 0 {
+	if err != nil {
 		return run, err
+	}
+	if len(proposals) == 0 {
+		return s.reportPermitsAgain(ctx, run, orders)
 	}
 	if ok, err := confirmed(&run, in, failback.Digest(proposals)); !ok {
 		return run, err
@@ -79,21 +83,45 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 		}
 
 		s.c.Proc.Event("warning", "failback.authorized", fmt.Sprintf("failback %s was authorized: %s", run.ID, p.Effect))
-		update := failback.Update{
-			Failback: run.ID,
-			Group:    p.Group,
-			Task:     p.order.Task,
-		} // so that the reply no longer asks for this command
-
-		if update.Task == failback.Authorize {
-			update.Result = &failback.Result{}
-		}
-
-		report.Updates = append(report.Updates, update)
+		report.Updates = append(report.Updates, permittedUpdate(p.order))
 	}
 
-	run, _, err = s.find(ctx, in.FailbackScope, report)
+	return s.reportPermits(ctx, run, report)
+}
+
+// permittedUpdate tells the cluster that an order no longer waits for its permit.
+func permittedUpdate(o failback.Order) failback.Update {
+	update := failback.Update{Failback: o.Failback, Group: o.Group, Task: o.Task}
+	if o.Task == failback.Authorize {
+		update.Result = &failback.Result{}
+	}
+	return update
+}
+
+// reportPermits sends the report of an authorization, and returns the failback after it.
+func (s *Manager) reportPermits(ctx context.Context, run api.FailbackRun, report failback.Report) (api.FailbackRun, error) {
+	if err := s.agent.ReportPermits(ctx, report); err != nil {
+		return run, s.adviseAlone(err)
+	}
+	run, _, err := s.find(ctx, run.FailbackScope, failback.Report{})
 	return run, err
+}
+
+// reportPermitsAgain completes an authorization whose permits are stored, but whose report has not
+// reached the cluster.
+func (s *Manager) reportPermitsAgain(ctx context.Context, run api.FailbackRun,
+	orders []failback.Order) (api.FailbackRun, error) {
+	if !slices.Contains(run.WaitsFor, s.c.Proc.CertName) {
+		return run, nil
+	}
+
+	var report failback.Report
+	for _, o := range orders {
+		if s.gateway.Permitted(o) {
+			report.Updates = append(report.Updates, permittedUpdate(o))
+		}
+	}
+	return s.reportPermits(ctx, run, report)
 }
 
 // confirmed reports whether a request accepts the effects that have a digest. A request for the
