@@ -163,6 +163,42 @@ func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 	checkCHAP(t, x.g1, "web", secret)
 }
 
+// If the node's copy of the rules is damaged or lost after the handover, the returning gateway
+// closes the volume, and does not admit the host that the other gateway has removed.
+//
+//weir:extra
+func TestReturningGatewayDiscardsItsOutdatedRules(t *testing.T) {
+	for _, damage := range []func(file string) error{
+		func(file string) error { return os.WriteFile(file, []byte("damaged"), 0o600) },
+		func(file string) error { return os.RemoveAll(filepath.Dir(filepath.Dir(file))) },
+	} {
+		x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+		ok(x.g1.frontends.SetAccess(ctx, "web", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}))
+		g, web, err := x.g1.groups.Volume("web")
+		ok(nil, err)
+		x.handOverShop(x.g1)
+		ok(nil, x.restore())
+		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.2"}}}))
+		x.handOverShop(x.g2)
+		stop(t, x.g2)
+
+		file := filepath.Join(x.node.proc.Config.Data, "access", "groups", g.Path.ID().String())
+		x.node = restartAfter(t, x.node, func() { ok(nil, damage(file)) })
+		waitForNodes(t, x.g1, 1)
+		ok(nil, (&twoGateways{t: t, g2: x.g1, from: "g2/shop"}).restore())
+		g, err = x.g1.groups.Find("shop")
+		ok(nil, err)
+		testenv.Until(t, "the settings are loaded", func() bool { return !g.Record.Get().Arrival.Due })
+
+		x.g1 = restartAfter(t, x.g1, func() {})
+		removed := access.Client{Protocol: access.NBD, Addr: netip.MustParseAddr("192.0.2.1")}
+		_, err = x.g1.shared.Access.Check(web.ID().UUID, "web", removed)
+		if err == nil || !strings.Contains(err.Error(), "the provider does not have its access rules") {
+			t.Errorf("the removed host: %v", err)
+		}
+	}
+}
+
 // A gateway that was failed over still has the newest rules, so a change there must reach the
 // nodes.
 func TestFailedOverGatewaySendsItsRules(t *testing.T) {

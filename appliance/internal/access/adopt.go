@@ -30,6 +30,26 @@ func (t *Table) CloseUntilSet(volume ident.UUID) {
 	t.mu.rulesLost[volume] = true
 }
 
+// DiscardWithheld durably removes the rules of those volumes that are withheld, because they are
+// known to be outdated. Rules that were set since Withhold stay. The caller must call CloseUntilSet
+// before it ends the withholding.
+func (t *Table) DiscardWithheld(volumes []ident.UUID) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	emptied := make(map[ident.UUID]record)
+	for _, id := range volumes {
+		if old := t.mu.records[id]; t.mu.withheld[id] && old.rules.Revision > 0 {
+			emptied[id] = record{name: old.name}
+		}
+	}
+
+	if len(emptied) == 0 {
+		return nil
+	}
+	return t.writeLocked(emptied)
+}
+
 func (t *Table) rulesLostLocked(volume ident.UUID) bool {
 	return t.mu.rulesLost[volume] && t.mu.records[volume].rules.Revision == 0
 }

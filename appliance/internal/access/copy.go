@@ -65,24 +65,32 @@ func (t *Table) Volumes() []Volume {
 // because an older gateway takes over a group without its rules. After ErrRule, nothing has
 // changed.
 func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
-	t.mu.Lock()
-	news, err := t.newsLocked(group, gateway, volumes)
-	if err == nil && len(news) > 0 {
-		err = t.writeCopiesLocked(group, news)
-	}
-
+	changed, cut, err := t.copyRules(group, gateway, volumes)
 	if err != nil {
-		t.mu.Unlock()
 		return nil, err
 	}
+	return changed, t.waitForEnd(ctx, cut)
+}
 
-	var cut []uint64
+// copyRules is Copy, but returns the disconnected sessions instead of waiting for their end.
+func (t *Table) copyRules(group, gateway ident.UUID, volumes []Volume) (changed []string, cut []uint64, _ error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	news, err := t.newsLocked(group, gateway, volumes)
+	if err != nil || len(news) == 0 {
+		return nil, nil, err
+	}
+	if err := t.writeCopiesLocked(group, news); err != nil {
+		return nil, nil, err
+	}
+
 	for _, key := range sortedIDs(news) {
 		rec := news[key]
-		changed, cut = append(changed, rec.name), append(cut, t.disconnectLocked(key, &rec.rules)...)
+		changed = append(changed, rec.name)
+		cut = append(cut, t.disconnectLocked(key, &rec.rules)...)
 	}
-	t.mu.Unlock()
-	return changed, t.waitForEnd(ctx, cut)
+	return changed, cut, nil
 }
 
 // writeCopiesLocked writes only one file, so that a failure changes nothing.

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -28,20 +29,62 @@ func CompareVersions(a, b *rpc.SetAccessRequest) int {
 	return cmp.Or(cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetSequence(), b.GetSequence()))
 }
 
-// Outdated reports whether the stored rules are from a later term than the last one in which the
-// request's gateway wrote to the group. This happens during a failback: the returning gateway holds
-// the group again, but loads the newer rules only when it reopens the group.
-func (t *Table) Outdated(group ident.UUID, r *rpc.SetAccessRequest) bool {
-	if r.LastTerm == nil {
-		return false
+// StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a
+// later request has overtaken it, or its rules are outdated.
+func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
+	t.storingGroup.Lock()
+	defer t.storingGroup.Unlock()
+
+	if outdated, err := t.outdatedLocked(group, r); outdated || err != nil {
+		return err
 	}
-	stored, _ := t.readGroup(group) // a missing or damaged file has no newer rules
-	return stored.GetTerm() > r.GetLastTerm()
+	return t.storeGroupLocked(group, r)
 }
 
-// StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a
-// later request has overtaken it.
-func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
+// StoreAndCopy is StoreGroup and Copy as one step. volumes are those of the request.
+func (t *Table) StoreAndCopy(ctx context.Context, group, gateway ident.UUID, r *rpc.SetAccessRequest,
+	volumes []Volume) (changed []string, _ error) {
+	changed, cut, err := t.storeAndCopy(group, gateway, r, volumes)
+	if err != nil {
+		return nil, err
+	}
+	return changed, t.waitForEnd(ctx, cut)
+}
+
+func (t *Table) storeAndCopy(group, gateway ident.UUID, r *rpc.SetAccessRequest,
+	volumes []Volume) (changed []string, cut []uint64, _ error) {
+	t.storingGroup.Lock()
+	defer t.storingGroup.Unlock()
+
+	if outdated, err := t.outdatedLocked(group, r); outdated || err != nil {
+		return nil, nil, err
+	}
+
+	changed, cut, err := t.copyRules(group, gateway, volumes)
+	if err != nil {
+		return nil, nil, err
+	}
+	return changed, cut, t.storeGroupLocked(group, r)
+}
+
+// outdatedLocked reports whether the stored rules are from a later term than the last one in which
+// the request's gateway wrote to the group. This happens during a failback: the returning gateway
+// holds the group again, but loads the newer rules only when it reopens the group. A file that
+// cannot be read may have such rules, so it is an error. The caller holds storingGroup.
+func (t *Table) outdatedLocked(group ident.UUID, r *rpc.SetAccessRequest) (bool, error) {
+	if r.LastTerm == nil {
+		return false, nil
+	}
+
+	stored, err := t.readGroup(group)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return false, fmt.Errorf("checking for newer access rules: %w", err)
+	}
+	return stored.GetTerm() > r.GetLastTerm(), nil
+}
+
+// storeGroupLocked needs storingGroup.
+func (t *Table) storeGroupLocked(group ident.UUID, r *rpc.SetAccessRequest) error {
 	tooLong := func(v *rpc.VolumeAccess) bool {
 		return max(len(v.Hosts), len(v.Initiators), len(v.Tls), len(v.Users)) > entriesMax
 	}
@@ -50,12 +93,9 @@ func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 		return fmt.Errorf("%w: a group may have %d volumes with %d rules of each kind", ErrRule, copiesMax, entriesMax)
 	}
 
-	t.storingGroup.Lock()
-	defer t.storingGroup.Unlock()
-
 	old, _ := t.readGroup(group) // a damaged file is replaced
 	next := proto.CloneOf(r)
-	next.LastTerm = nil // it is needed only by Outdated, and is not stored
+	next.LastTerm = nil // it is needed only by outdatedLocked, and is not stored
 
 	for _, v := range next.Volumes {
 		if len(v.Author) == 0 {

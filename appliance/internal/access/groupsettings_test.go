@@ -104,3 +104,53 @@ func TestAdoptKeepsLaterChanges(t *testing.T) {
 		}
 	}
 }
+
+// The rules of a gateway that no longer writes to a group replace neither newer rules, nor a file
+// that may have newer ones. The gateway that does write to the group repairs that file.
+func TestOutdatedRulesAreNotStored(t *testing.T) {
+	group, gateway := ident.UUID{7}, ident.UUID{8}
+	table, err := OpenCopy(durable.Files{}, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	send := func(r *rpc.SetAccessRequest, v Volume) error {
+		r.Volumes = []*rpc.VolumeAccess{v.ToWire()}
+		_, err := table.StoreAndCopy(t.Context(), group, gateway, r, []Volume{v})
+		return err
+	}
+	sendCurrent := func() error {
+		return send(&rpc.SetAccessRequest{Term: 3, Sequence: 1}, chapVolume(2, "the current secret"))
+	}
+	sendOutdated := func() error {
+		return send(&rpc.SetAccessRequest{LastTerm: new(uint64(1))}, chapVolume(1, "the outdated secret"))
+	}
+	expectCurrent := func() {
+		t.Helper()
+		stored, err := table.LoadGroup(group, nil)
+		if err != nil || stored.Volumes[0].Users[0].Secret != "the current secret" {
+			t.Errorf("stored: %v, %v", stored, err)
+		}
+		if table.Rules(Key(group, web)).Users[0].Secret != "the current secret" {
+			t.Error("the clones have the outdated secret")
+		}
+	}
+
+	for _, step := range []func() error{sendCurrent, sendOutdated} {
+		if err := step(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expectCurrent()
+
+	if err := os.WriteFile(table.groupFile(group), []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := sendOutdated(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("outdated rules for a damaged file: %v", err)
+	}
+	if err := sendCurrent(); err != nil {
+		t.Fatal(err)
+	}
+	expectCurrent()
+}

@@ -220,17 +220,11 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	}
 
 	table := n.s.admission.table
-	if table.Outdated(group, r) {
-		return &rpc.SetAccessReply{}, nil
-	}
 	if n.s.proc.HasGateway() { // role all serves only its own groups, by its own rules
 		return &rpc.SetAccessReply{}, table.StoreGroup(group, r)
 	}
 
-	changed, err := table.Copy(ctx, group, gateway, volumes)
-	if err == nil {
-		err = table.StoreGroup(group, r)
-	}
+	changed, err := table.StoreAndCopy(ctx, group, gateway, r, volumes)
 	if err != nil {
 		return nil, apierr.ToRPC(apierr.Wrap(err))
 	}
@@ -270,7 +264,7 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 	}
 
 	stored, err := n.s.admission.table.LoadGroup(group, volumes)
-	if errors.Is(err, access.ErrDamaged) { // a retry cannot help, and another node may have them
+	if errors.Is(err, access.ErrDamaged) { // a retry cannot help; the gateway recognizes a reply without Stored
 		n.s.proc.Event("warning", "access.damaged", fmt.Sprintf("this node cannot give the settings of group %s to its gateway: %v", group, err))
 		err = nil
 	}

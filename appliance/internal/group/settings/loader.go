@@ -29,6 +29,10 @@ type Arrival struct {
 	First     bool `json:"first,omitempty"`     // with Due: the record has never had this group's settings
 	Inherited bool `json:"inherited,omitempty"` // the gateway has begun with its predecessor's settings
 
+	// Superseded means that another gateway has held the group since this one, and may have changed
+	// its access rules.
+	Superseded bool `json:"superseded,omitempty"`
+
 	RulesLost []ident.UUID `json:"rules_lost,omitempty"` // the restored volumes whose access rules no node had
 }
 
@@ -89,9 +93,21 @@ func (l *Loader) loadIfDue(ctx context.Context) bool {
 }
 
 func (l *Loader) load(ctx context.Context) error {
-	stored, err := l.fetch(ctx)
+	copies, err := l.fetch(ctx)
 	if err != nil {
 		return err
+	}
+
+	// Without the rules of its predecessor, the gateway must not return to its own earlier ones,
+	// which may admit a host that has been removed since.
+	a, stored := l.opt.Arrival(), copies.newest
+	seen, _, _ := l.g.Cluster.LatestOf(l.g.Path.ID())
+	returnsVolumes := a.Restored && a.Superseded && seen.GetMachine().GetKind() == "" && l.g.Proc.Role != api.RoleAll
+	if returnsVolumes && copies.lackPredecessor(l.g.Gateway) {
+		stored = nil
+		if err := l.g.Access.DiscardWithheld(l.returnedVolumes()); err != nil {
+			return err
+		}
 	}
 
 	volumes, err := l.adoptRules(ctx, stored.GetVolumes())
@@ -99,13 +115,11 @@ func (l *Loader) load(ctx context.Context) error {
 		return err
 	}
 
-	a := l.opt.Arrival()
 	ownAreNewer := bytes.Equal(stored.GetGateway(), l.g.Gateway[:]) && !a.First
 
 	// The settings of a protected machine arrive with its adoption. The nodes have only what an
 	// earlier gateway sent before it began to protect the machine, such as the standby mode none of
 	// the standby site.
-	seen, _, _ := l.g.Cluster.LatestOf(l.g.Path.ID())
 	if len(stored.GetSettings()) > 0 && !ownAreNewer && !describe.HasProtector(seen) {
 		if err := l.opt.Adopt(stored.GetSettings()); err != nil {
 			return err
@@ -124,12 +138,48 @@ func (l *Loader) load(ctx context.Context) error {
 	return nil
 }
 
-// fetch returns the newest copy that the nodes have, or nil. A majority must answer, because one
-// has received the last change.
-func (l *Loader) fetch(ctx context.Context) (newest *rpc.SetAccessRequest, err error) {
+// returnedVolumes returns the group's volumes, except those that have never left this gateway.
+func (l *Loader) returnedVolumes() (ids []ident.UUID) {
+	for _, v := range l.g.Path.Volumes() {
+		if _, stayed := v.FirstSync(); !stayed {
+			ids = append(ids, v.ID().UUID)
+		}
+	}
+	return ids
+}
+
+// nodeCopies sums up the answers of the nodes.
+type nodeCopies struct {
+	newest  *rpc.SetAccessRequest // nil if no node has a copy
+	damaged bool                  // the copy of some node is damaged, and may have been newer
+	oldNode bool                  // some node's release keeps no copies
+}
+
+// lackPredecessor reports whether the nodes have lost what the gateway before self has sent them.
+func (c nodeCopies) lackPredecessor(self ident.UUID) bool {
+	sender := c.newest.GetGateway()
+	switch {
+	case c.newest == nil:
+		return !c.oldNode
+	case len(sender) == 0: // the node has only the rules of its clones
+		return slices.ContainsFunc(c.newest.GetVolumes(), func(v *rpc.VolumeAccess) bool {
+			return bytes.Equal(v.GetAuthor(), self[:])
+		})
+	case !bytes.Equal(sender, self[:]):
+		return false
+	}
+
+	// A copy with a term is older than the failover, so the predecessor has replaced nothing. One
+	// without a term was sent afterwards, to a node that had no copy.
+	return c.damaged || c.newest.GetTerm() == 0
+}
+
+// fetch asks the nodes for their copies. A majority must answer, because one has received the last
+// change.
+func (l *Loader) fetch(ctx context.Context) (found nodeCopies, _ error) {
 	st, err := l.g.Cluster.Refresh(ctx)
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 
 	nodes := st.GetNodes()
@@ -143,23 +193,31 @@ func (l *Loader) fetch(ctx context.Context) (newest *rpc.SetAccessRequest, err e
 
 	var voters, answered int
 	for i, n := range nodes {
+		if status.Code(errs[i]) == codes.Unimplemented {
+			found.oldNode = true
+			errs[i] = nil
+		} else if errs[i] == nil && copies[i] == nil {
+			found.damaged = true
+		}
+
 		if n.GetVoter() {
 			voters++
 		}
 		if n.GetVoter() && errs[i] == nil {
 			answered++
 		}
-		if len(copies[i].GetVolumes()) > 0 && access.CompareVersions(copies[i], newest) >= 0 {
-			newest = copies[i]
+		if len(copies[i].GetVolumes()) > 0 && access.CompareVersions(copies[i], found.newest) >= 0 {
+			found.newest = copies[i]
 		}
 	}
 
 	if answered <= voters/2 {
-		return nil, fmt.Errorf("%d of %d nodes have answered: %w", answered, voters, cmp.Or(errs...))
+		return found, fmt.Errorf("%d of %d nodes have answered: %w", answered, voters, cmp.Or(errs...))
 	}
-	return newest, nil
+	return found, nil
 }
 
+// fetchFrom returns an empty copy if a node has none, and nil if its copy is damaged.
 func (l *Loader) fetchFrom(ctx context.Context, n *rpc.NodeStatus) (*rpc.SetAccessRequest, error) {
 	id := l.g.Path.ID()
 	switch {
@@ -179,9 +237,6 @@ func (l *Loader) fetchFrom(ctx context.Context, n *rpc.NodeStatus) (*rpc.SetAcce
 	defer cancel()
 
 	reply, err := rpc.NewClonesClient(l.g.Cluster.Conn).GroupSettings(ctx, q)
-	if status.Code(err) == codes.Unimplemented { // an older node keeps nothing for gateways
-		return nil, nil
-	}
 	return reply.GetStored(), err
 }
 

@@ -189,10 +189,55 @@ func (r *Sender) Sync(ctx context.Context) {
 	select {
 	case r.syncing <- struct{}{}:
 		defer func() { <-r.syncing }()
+		r.syncLocked(ctx)
 	case <-ctx.Done():
-		return
+	}
+}
+
+// Resend sends the settings to all reachable nodes, which replaces any damaged or lost copy. It
+// returns an error unless a majority of the voters have stored them, so that the group's next
+// gateway finds them.
+func (r *Sender) Resend(ctx context.Context) error {
+	st, err := r.g.Cluster.Refresh(ctx)
+	if err != nil {
+		return err
 	}
 
+	select {
+	case r.syncing <- struct{}{}:
+		defer func() { <-r.syncing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
+	r.sent = nil
+	r.syncLocked(ctx)
+	if volumes, _ := r.rules(); len(volumes) == 0 {
+		return nil
+	}
+
+	var voters int
+	var lacking []string
+	for _, n := range st.GetNodes() {
+		if !n.GetVoter() {
+			continue
+		}
+		voters++
+		if sent := r.sent[n.GetId()]; sent.version == 0 || sent.failed {
+			lacking = append(lacking, n.GetName())
+		}
+	}
+
+	if stored := voters - len(lacking); stored <= voters/2 {
+		return api.WithAdvice(fmt.Errorf("%w: these nodes have not stored the current access rules: %s",
+			api.ErrUnavailable, strings.Join(lacking, ", ")),
+			"check that they are running, and that they can write to the directory access in their data directories")
+	}
+	return nil
+}
+
+// syncLocked is Sync for a caller that holds syncing.
+func (r *Sender) syncLocked(ctx context.Context) {
 	nodes := r.nodes()
 	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) {
 		r.sent = nil

@@ -56,6 +56,12 @@ func (s standbyVolumes) Round(ctx context.Context, p failback.Permit) (api.Point
 	if g.Moved() {
 		return describe.Point(g.Path.Ledger().Committed), nil
 	}
+
+	// A node that cannot store the rules holds the failback up while the hosts are still working.
+	if err := g.AccessSender.Resend(ctx); err != nil {
+		return api.Point{}, err
+	}
+
 	point, err := g.SealAndCommit(ctx)
 	return describe.Point(point), err
 }
@@ -80,7 +86,7 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 			if err == nil {
 				unguard = release
 				report(api.Progress{})
-				return nil
+				return g.AccessSender.Resend(ctx) // the home gateway loads the rules from the nodes
 			}
 			report(api.Progress{Waiting: api.CauseAndAdvice(err)})
 			if err := backoff.Sleep(ctx, daemon.StartPoll); err != nil {

@@ -49,6 +49,9 @@ func decideLoss(ctx context.Context, home *group.Home, calls rpc.ProviderClient,
 	if heldBy(seen, home.Proc.CertName) {
 		return recorded, nil
 	}
+	if err := noteOtherHolder(home, seen); err != nil {
+		return ident.Point{}, err
+	}
 
 	var accepted ident.Point
 	holderDown := !api.Failover{Contact: seen.GetContact().GetState()}.NeedsForce()
@@ -59,6 +62,16 @@ func decideLoss(ctx context.Context, home *group.Home, calls rpc.ProviderClient,
 		return accepted, nil
 	}
 	return accepted, home.Record.Change(func(f *group.Record) { f.LossAccepted = accepted })
+}
+
+// noteOtherHolder records that the access rules of this gateway may be outdated. The cluster no
+// longer names the other gateway once this one has taken the group.
+func noteOtherHolder(home *group.Home, seen *rpc.GroupStatus) error {
+	holder := seen.GetGatewayName()
+	if holder == "" || holder == home.Proc.CertName || home.Record.Get().Arrival.Superseded {
+		return nil
+	}
+	return home.Record.Change(func(f *group.Record) { f.Arrival.Superseded = true })
 }
 
 // wouldLose reports whether a restore was refused, or waits, because it may not give up data.
