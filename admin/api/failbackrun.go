@@ -26,7 +26,7 @@ const (
 // FailbackScope selects the machines of a failback. Exactly one field is set.
 type FailbackScope struct {
 	Plan    string `json:"plan,omitempty" doc:"all machines of this recovery plan that run at the standby site"`
-	Machine string `json:"machine,omitempty" doc:"one machine, in place of a plan; a request also accepts the name of a group, a volume or a plan"`
+	Machine string `json:"machine,omitempty" doc:"one machine, in place of a plan; a request also accepts the name of a group, a volume, a plan, or a home gateway for all of its attached volumes"`
 }
 
 // Title returns "plan NAME" or "machine NAME".
@@ -46,14 +46,19 @@ func (s FailbackScope) Command() string {
 }
 
 // Find returns the failback of the scope in a list. If no machine has the name, it may be that of a
-// plan, a group or a volume.
+// plan, a group, a volume or a home gateway.
 func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Title())
 	for _, r := range runs {
 		if r.FailbackScope == s {
 			return r, nil
 		}
-		if r.Ended.IsZero() && slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.Name == s.Machine }) {
+
+		has := slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.Name == s.Machine })
+		if has && r.Ended.IsZero() && r.OfGateway() {
+			return r, nil
+		}
+		if has && r.Ended.IsZero() {
 			return FailbackRun{}, Advise(missing, "%s", Step("the machine returns together with its plan", r.Command()+" --status"))
 		}
 	}
@@ -72,13 +77,24 @@ func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 		}
 	}
 
+	// A replacement gateway may give its own name, and so may the home of a single group.
+	if len(named) == 0 && s.Machine != "" {
+		for _, r := range runs {
+			isHome := slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.Home == s.Machine })
+			if isHome && r.Plan == "" && r.OnlyVolumes() && r.Ended.IsZero() {
+				named = append(named, r)
+				commands = append(commands, r.Command()+" --status")
+			}
+		}
+	}
+
 	if len(named) > 1 {
 		return FailbackRun{}, Advise(fmt.Errorf("%w: %q is ambiguous", ErrConflict, s.Machine), "%s", Step("use one of these names", commands...))
 	}
 	if len(named) == 1 {
 		return named[0], nil
 	}
-	return FailbackRun{}, Advise(missing, "%s", Step("to start one, run at a provider node", s.Command()))
+	return FailbackRun{}, Advise(missing, "%s", Step("to start one, run on a provider node", s.Command()))
 }
 
 // FailbackRequest starts or continues a failback at a node, or authorizes it at a gateway.
@@ -154,13 +170,36 @@ func (r FailbackRun) OnlyVolumes() bool {
 	return len(r.Machines) > 0 && !slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return !m.Served })
 }
 
-// Title is like FailbackScope.Title, but returns "group GATEWAY/GROUP" for a group of attached
-// volumes.
+// OfGateway reports whether the scope is a home gateway, with all of its attached volumes.
+func (r FailbackRun) OfGateway() bool {
+	isNamed := func(m FailbackMachine) bool { return m.Name == r.Machine }
+	belongs := func(m FailbackMachine) bool {
+		return m.Home == r.Machine || strings.HasPrefix(m.Title(), r.Machine+"/") // Home may be a replacement
+	}
+	if r.Plan != "" || !r.OnlyVolumes() {
+		return false
+	}
+	return slices.ContainsFunc(r.Machines, belongs) && !slices.ContainsFunc(r.Machines, isNamed)
+}
+
+// Title is like FailbackScope.Title, but returns "gateway NAME" or "group GATEWAY/GROUP" for
+// attached volumes.
 func (r FailbackRun) Title() string {
-	if r.Plan == "" && r.OnlyVolumes() {
+	switch {
+	case r.OfGateway():
+		return "gateway " + r.Machine
+	case r.Plan == "" && r.OnlyVolumes():
 		return "group " + r.Machines[0].Title()
 	}
 	return r.FailbackScope.Title()
+}
+
+// Command is like FailbackScope.Command, but names a group of attached volumes as at its home.
+func (r FailbackRun) Command() string {
+	if r.Plan == "" && r.OnlyVolumes() && !r.OfGateway() {
+		return FailbackScope{Machine: r.Machines[0].Title()}.Command()
+	}
+	return r.FailbackScope.Command()
 }
 
 // HostSteps says what an operator must do for attached volumes at the present stage.
@@ -172,8 +211,8 @@ func (r FailbackRun) HostSteps() (steps []string) {
 			steps = append(steps, Step("attach the hosts of "+m.Title()+" at gateway "+m.Home+"; for their commands, run there",
 				"weir volume attach VOLUME"))
 		case r.Stage == StageCanceled && len(m.Finished) > 0 && !m.Lost:
-			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; to discard that data, run there",
-				FailbackScope{Machine: m.Name}.Command()+" --undo"))
+			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; to discard that data, run on "+m.Home,
+				FailbackScope{Machine: m.Title()}.Command()+" --undo"))
 		case m.Hosts != "" && r.Reason == "":
 			if m.Error == "" {
 				steps = append(steps, "at the standby site, "+m.Hosts+"; the stage stopping waits until the hosts have detached")
@@ -222,7 +261,7 @@ func (r FailbackRun) firstError(waits bool) (cause, advice string) {
 		return "", ""
 	}
 	cause, advice = SplitObstacle(r.Machines[i].Error)
-	if r.Plan != "" {
+	if r.Plan != "" || len(r.Machines) > 1 {
 		cause = r.Machines[i].Title() + ": " + cause
 	}
 	return cause, advice
@@ -272,7 +311,7 @@ func (r FailbackRun) Text() string {
 func (r FailbackRun) LeftOut() (names []string) {
 	for _, m := range r.Machines {
 		if m.LeftOut != "" {
-			names = append(names, m.Name)
+			names = append(names, m.Title())
 		}
 	}
 	return names
@@ -284,7 +323,7 @@ func (r FailbackRun) Progress() Progress {
 	for _, m := range r.Machines {
 		p.Done, p.Total = p.Done+m.Progress.Done, p.Total+m.Progress.Total
 		if p.Waiting == "" && m.Error != "" {
-			p.Waiting = m.Name + ": " + m.Error
+			p.Waiting = m.Title() + ": " + m.Error
 		}
 	}
 	return p
@@ -312,12 +351,26 @@ type FailbackMachine struct {
 
 // Title returns the name of the machine, or GATEWAY/GROUP as at their home for attached volumes.
 func (m FailbackMachine) Title() string {
+	if !m.Served {
+		return m.Name
+	}
+
 	for _, alias := range m.Aliases {
 		if strings.Contains(alias, "/") { // the name at home comes before that at the standby site
 			return alias
 		}
 	}
 	return m.Name
+}
+
+// Volumes returns the names that the volumes of a group had when its failback began.
+func (m FailbackMachine) Volumes() []string {
+	for i, alias := range slices.Backward(m.Aliases) {
+		if strings.Contains(alias, "/") { // the volumes follow the names of the group
+			return slices.Clone(m.Aliases[i+1:])
+		}
+	}
+	return nil
 }
 
 // Cause returns the first line of the error.

@@ -259,3 +259,18 @@ func (t *Table) Forget(volume, host string) (forgotten []api.AttachedHost, err e
 	a.mu.Unlock()
 	return forgotten, t.SaveAttachments()
 }
+
+// ForgetListed durably removes the given hosts, as Disconnected has described them, from the record
+// of the volumes. A host that is connected again, or that has attached a volume since, stays.
+func (t *Table) ForgetListed(volumes []ident.UUID, hosts []api.AttachedHost) error {
+	a := &t.attachments
+	listed := func(x attachment) bool { return slices.Contains(hosts, x.describe()) }
+
+	a.mu.Lock()
+	for _, id := range volumes {
+		a.removeLocked(id, listed)
+	}
+	a.mu.Unlock()
+
+	return t.SaveAttachments()
+}

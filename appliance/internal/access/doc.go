@@ -36,7 +36,7 @@
 // table therefore records each host from its login until its logout, durably. Table.Guard refuses
 // to replace a volume's content while the record has a host. A client that has only read may also
 // just close its connection. Otherwise a host leaves the record only if its process on this
-// computer has ended, or through Table.Forget.
+// computer has ended, or through Table.Forget or Table.ForgetListed.
 //
 // # Copies
 //

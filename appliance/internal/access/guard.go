@@ -34,13 +34,13 @@ func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (r
 			return func() { t.endGuard(g) }, nil
 		}
 		if !slices.ContainsFunc(hosts, connected) {
-			return nil, errAttached(hosts)
+			return nil, t.errAttached(hosts)
 		}
 
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, errAttached(hosts)
+			return nil, t.errAttached(hosts)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (t *Table) busyLocked(volume ident.UUID) string {
 // of Hosts is empty.
 func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
 	if hosts := t.Hosts(volumes...); len(hosts) > 0 {
-		return errAttached(hosts)
+		return t.errAttached(hosts)
 	}
 	return nil
 }
@@ -111,7 +111,12 @@ func (t *Table) hostsLocked(volumes []ident.UUID) (hosts []api.AttachedHost) {
 
 func connected(h api.AttachedHost) bool { return h.Session != "" }
 
-func errAttached(hosts []api.AttachedHost) error {
+func (t *Table) errAttached(hosts []api.AttachedHost) error {
+	where := "run at this gateway"
+	if t.Gateway != "" {
+		where = "run on " + t.Gateway
+	}
+
 	var steps, printSteps, forget []string
 	if slices.ContainsFunc(hosts, connected) {
 		steps = append(steps, "unmount and detach it there, or shut that host down")
@@ -126,12 +131,12 @@ func errAttached(hosts []api.AttachedHost) error {
 	}
 
 	if len(printSteps) > 0 {
-		steps = append(steps, api.Step("to see the commands that detach it, run at this gateway", slices.Compact(printSteps)...))
+		steps = append(steps, api.Step("to see the commands that detach it, "+where, slices.Compact(printSteps)...))
 	}
 
 	if len(forget) > 0 {
 		steps = append(steps, api.Step("a disconnected host can reconnect by itself, and would damage the new content with its cached data. "+
-			"Once it is off, has been restarted, or has unmounted the volume, run at this gateway", slices.Compact(forget)...))
+			"Once it is off, has been restarted, or has unmounted the volume, "+where, slices.Compact(forget)...))
 	}
 
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, api.DescribeHosts(hosts)), "%s", api.Steps(steps...))

@@ -36,6 +36,10 @@ type Table struct {
 	// before the table is shared.
 	AfterStore func()
 
+	// Gateway is the name by which advice refers to this computer, because other daemons pass that
+	// advice on. It may be empty, and must be set before the table is shared.
+	Gateway string
+
 	files durable.Files
 	dir   string
 	key   cipher.AEAD

@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -27,6 +28,15 @@ func HomeGroup(g *rpc.GroupStatus) string {
 
 // HomeName returns GATEWAY/GROUP for the home of a group.
 func HomeName(g *rpc.GroupStatus) string { return HomeGateway(g) + "/" + HomeGroup(g) }
+
+// ReturnsWithOthers reports whether g is one of several groups of its home gateway that the standby
+// site serves. Advice then names that gateway, so that one failback returns all of them.
+func ReturnsWithOthers(groups []*rpc.GroupStatus, g *rpc.GroupStatus) bool {
+	isAway := func(x *rpc.GroupStatus) bool { return Served(x) && x.GetMachine().GetKind() == "" }
+	return isAway(g) && slices.ContainsFunc(groups, func(other *rpc.GroupStatus) bool {
+		return isAway(other) && HomeGateway(other) == HomeGateway(g) && !bytes.Equal(other.GetGroup(), g.GetGroup())
+	})
+}
 
 // StandbyGateways returns the gateways that an operator has put into the site of a node.
 func StandbyGateways(st *rpc.StatusReply, node string) (names []string) {

@@ -90,6 +90,10 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	if g.Proc.Role == api.RoleGateway {
+		table.Gateway = g.Proc.CertName
+	}
 	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
 		return nil, err
 	}

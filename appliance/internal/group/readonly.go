@@ -193,6 +193,14 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 			duty = "serves its volumes"
 		}
 		why, action = "it was failed over, and gateway "+e.Holder+" "+duty, e.Action()
+		if st, _, _ := g.Cluster.Latest(); e.Machine == "" {
+			seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+			if describe.ReturnsWithOthers(st.GetGroups(), seen) {
+				home := describe.HomeGateway(seen)
+				action = api.Step("to bring all volumes of "+home+" home, run on "+seen.GetMachine().GetLive().GetNode(),
+					api.FailbackScope{Machine: home}.Command())
+			}
+		}
 	case e != nil:
 		why, action = "it was failed over, and nothing protects its machines", e.Action()
 	case errors.Is(err, ErrMoved):

@@ -18,6 +18,8 @@ type Facts struct {
 	Unknown string           // why the group's state is not known, as while it is being opened
 	Purged  bool             // the cluster has deleted the group, and refuses its commits
 
+	ReturnsWithOthers bool // the standby site also serves other groups of its home gateway
+
 	LagLimit     time.Duration
 	Standby      string // a value of api.StandbyPolicy.Mode
 	GatewayDisks bool   // some group of the same gateway has a standby disk
@@ -92,6 +94,7 @@ func AllFromCluster(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time)
 			continue // the empty group that a restore has replaced
 		}
 		f.Disks, f.GatewayDisks = disksOf[string(g.GetGroup())], gatewayDisks[g.GetGatewayName()]
+		f.ReturnsWithOthers = describe.ReturnsWithOthers(st.GetGroups(), g)
 		f.DisksUnknown = slices.ContainsFunc(f.Disks, func(d *rpc.DiskStatus) bool { return d.GetState() == api.DiskUnknown })
 		all = append(all, f)
 	}

@@ -143,6 +143,8 @@ func (w *wording) failBack(step api.SiteStep, label string) {
 	case w.site.status.Role != api.RoleProvider: // a gateway does not know the plan
 		w.step(step, "See how to fail back", "", "status")
 		w.Advice += " Start the failback at " + first.Live.Where() + "."
+	case w.Plan == "" && w.onlyVolumes() && len(w.members) > 1:
+		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Home.Gateway), "failback", first.Home.Gateway)
 	case w.Plan == "":
 		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Name), "failback", first.Name)
 	case slices.ContainsFunc(w.site.Members, func(m Member) bool { return m.Plan == w.Plan && m.Away && !slices.Contains(w.Hosts, m.Home.Gateway) }):

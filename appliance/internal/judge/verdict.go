@@ -233,6 +233,9 @@ func (j *judgement) recoveryCommand(verb string) string {
 	if j.out.Plan != "" {
 		return shell.Join("weir", verb, "--plan", j.out.Plan)
 	}
+	if j.ReturnsWithOthers {
+		return shell.Join("weir", verb, describe.HomeGateway(j.Cluster))
+	}
 	if j.out.Kind == "" {
 		return shell.Join("weir", verb, describe.HomeName(j.Cluster))
 	}

@@ -149,7 +149,7 @@ func (c *Coordinator) announce(r *Record) {
 	if r.reason() != "" {
 		level = "warning"
 	}
-	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.subject(), r.stage(), r.reason()), ": "))
+	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.Title(), r.stage(), r.reason()), ": "))
 }
 
 // Begin records a new failback, for which it calls create. If the scope already has an unfinished
@@ -195,13 +195,18 @@ func (r *Record) repeat(in api.FailbackRequest) error {
 		return api.Advise(fmt.Errorf("%w: the failback of %s %s", api.ErrConflict, r.Title(), why), "%s", api.Step(advice, r.Command()+flag))
 	}
 
+	begun := "has already begun to shut the machines down"
+	if r.names().OnlyVolumes() {
+		begun = "has already begun to hand the volumes over"
+	}
+
 	switch {
 	case !r.hasHomes(in.To):
 		return refuse("has already begun with other hosts", "to choose the hosts again, first run", " --cancel")
 	case r.reason() != "":
 		return refuse("is still being canceled", "to see its progress", " --status")
 	case in.Hold && !r.Stopping.IsZero():
-		return refuse("has already begun to shut the machines down", "to keep them at the standby site", " --cancel")
+		return refuse(begun, "to keep them at the standby site", " --cancel")
 	}
 
 	r.Hold = in.Hold
@@ -266,7 +271,8 @@ func (all records) checkIdle(group string) error {
 	if r == nil {
 		return nil
 	}
-	return api.Advise(fmt.Errorf("%w: machine %s is part of the failback of %s", api.ErrConflict, r.machine(group).Name, r.Title()), "%s", HowToEnd(r.FailbackScope, r.stage()))
+	return api.Advise(fmt.Errorf("%w: %s is part of the failback of %s", api.ErrConflict, r.machine(group).Subject(), r.Title()),
+		"%s", HowToEnd(r.Command(), r.stage()))
 }
 
 // Runs returns the failbacks that this node knows of. It needs no leader.

@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// reason says why the failback was canceled for some or all machines.
 // Subject returns "machine NAME" for a message, or "group GATEWAY/GROUP" for attached volumes.
 func (f Facts) Subject() string {
 	if f.Served {
@@ -20,14 +19,26 @@ func (f Facts) Subject() string {
 	return "machine " + f.Name
 }
 
-// subject names the plan of the failback, or else its machine or group.
-func (r *Record) subject() string {
-	if r.Plan == "" && len(r.Machines) == 1 {
-		return r.Machines[0].Subject()
+// names returns as much of the failback as its title and its command need.
+func (r *Record) names() api.FailbackRun {
+	run := api.FailbackRun{FailbackScope: r.FailbackScope}
+	for _, m := range r.everyMachine() {
+		run.Machines = append(run.Machines, m.names())
 	}
-	return r.Title()
+	return run
 }
 
+func (f Facts) names() api.FailbackMachine {
+	return api.FailbackMachine{Name: f.Name, Home: f.Home, Served: f.Served, Aliases: f.Aliases}
+}
+
+// Title returns the result of api.FailbackRun.Title.
+func (r *Record) Title() string { return r.names().Title() }
+
+// Command returns the result of api.FailbackRun.Command.
+func (r *Record) Command() string { return r.names().Command() }
+
+// reason says why the failback was canceled for some or all machines.
 func (r *Record) reason() string { return cmp.Or(r.Canceled, r.retreatReason()) }
 
 func (r *Record) stage() string {
@@ -54,14 +65,15 @@ func (r *Record) stage() string {
 }
 
 // HowToEnd returns the advice for an operator whom an unfinished failback is holding up.
-func HowToEnd(scope api.FailbackScope, stage string) string {
+// command is that of the failback.
+func HowToEnd(command, stage string) string {
 	if stage == api.StageStarting {
-		return api.Step("wait for its end; if a machine cannot start at home, start it at the standby site again", scope.Command()+" --cancel")
+		return api.Step("wait for its end; if a machine cannot start at home, start it at the standby site again", command+" --cancel")
 	}
 	if stage == api.StageCanceling || stage == api.StageCleaning {
-		return api.Step("wait for its end; only if one of its hosts is lost, give it up at a provider node", scope.Command()+" --cancel --force")
+		return api.Step("wait for its end; to give it up, and only if one of its hosts is lost, run on a provider node", command+" --cancel --force")
 	}
-	return api.Step("wait for its end, or cancel it", scope.Command()+" --cancel")
+	return api.Step("wait for its end, or cancel it", command+" --cancel")
 }
 
 // unauthorized returns the gateways at which an administrator has yet to run the command.
@@ -99,9 +111,9 @@ func (r *Record) describe(caller Caller, now time.Time, o Observer) api.Failback
 
 	if gateways := r.unauthorized(); len(gateways) > 0 && r.Ended.IsZero() {
 		out.WaitsFor = gateways
-		out.Action = api.Step("to authorize the failback, run at "+english.PluralWord(len(gateways), "gateway", "")+" "+english.WordSeries(gateways, "and"), r.Command())
+		out.Action = api.Step("to authorize the failback, run on "+english.WordSeries(gateways, "and"), r.Command())
 	} else if out.Stage == api.StageHeld {
-		out.Action = api.Step(r.downtimeText()+", run at node "+r.Node, r.Command())
+		out.Action = api.Step(r.downtimeText()+", run on "+r.Node, r.Command())
 	} else {
 		out.Action = r.retreatAction(now)
 	}

@@ -72,20 +72,20 @@ func TestNextCommand(t *testing.T) {
 		s.locked(func() { s.manual = true })
 		held.Hold = true
 		s.begin("first", held)
-		s.expectWaiting(api.StageWaiting, "gateways dr, gw1 and gw2")
+		s.expectWaiting(api.StageWaiting, "run on dr, gw1 and gw2")
 		s.authorize("dr", "gw1")
-		s.expectWaiting(api.StageWaiting, "gateway gw2")
+		s.expectWaiting(api.StageWaiting, "run on gw2")
 		s.locked(func() { s.expect(!s.vms["web"].saved && s.vms["db"].saved, "only db is authorized") })
 		s.authorize("gw2")
-		s.expectWaiting(api.StageHeld, "node p1")
+		s.expectWaiting(api.StageHeld, "run on p1")
 
 		// A new failback needs a new authorization, and still knows the saved writes.
 		s.coordinator.Exchange(t.Context(), node, Report{Cancel: "first"})
 		s.awaitEnd()
 		s.begin("second", held)
-		s.expectWaiting(api.StageWaiting, "gateways dr, gw1 and gw2")
+		s.expectWaiting(api.StageWaiting, "run on dr, gw1 and gw2")
 		s.authorize("dr", "gw1", "gw2")
-		s.expectWaiting(api.StageHeld, "node p1")
+		s.expectWaiting(api.StageHeld, "run on p1")
 
 		// The downtime does not begin while a home host is unreachable.
 		s.locked(func() { s.lost["gw1"] = true })
@@ -153,7 +153,7 @@ func TestGatewaysReportOnlyTheirOwnTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSites(t, nil)
 		s.begin("first", shop)
-		s.expectWaiting(api.StageWaiting, "gateways gw1 and gw2")
+		s.expectWaiting(api.StageWaiting, "run on gw1 and gw2")
 		before := s.coordinator.Store.Cached()
 
 		var claims Report

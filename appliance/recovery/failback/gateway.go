@@ -267,8 +267,8 @@ func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress
 	case !p.covers(o):
 		return Result{}, g.whyUnauthorized(o)
 	case p.Phase == ended && !slices.Contains(allowed[p.Role][o.Task], ended):
-		scope := api.FailbackScope{Plan: o.Plan, Machine: o.Name}
-		return Result{}, api.Advise(fmt.Errorf("%w: this gateway has ended its part in the failback of machine %s", api.ErrConflict, p.Machine), "%s",
+		scope := api.FailbackScope{Plan: o.Plan, Machine: o.names().Title()}
+		return Result{}, api.Advise(fmt.Errorf("%w: this gateway has ended its part in the failback of %s", api.ErrConflict, o.Subject()), "%s",
 			api.Step("to cancel the failback", scope.Command()+" --cancel"))
 	case !slices.Contains(allowed[p.Role][o.Task], p.Phase):
 		return Result{}, fmt.Errorf("%w: machine %s was left unchanged, because this gateway's record is in the phase %s, which does not allow the task %.20q",

@@ -72,17 +72,21 @@ func (r *Record) awaits(m *Machine, role Role, now time.Time) bool {
 
 // withoutDaemon returns the advice for a daemon that is lost for good.
 func (r *Record) withoutDaemon(m *Machine, role Role) string {
-	atNode := "; run at node " + r.Node
+	atNode := ", run on " + r.Node
 	started := m.has(Start) || m.retreating()
 	switch {
 	case role == AtStandby && m.Served && r.Switched.IsZero():
-		return api.Step("if it is lost, bring the volumes home without its unsent writes; run at gateway "+m.Home,
-			api.FailbackScope{Machine: m.Name}.Command()+" --lost")
+		command := api.FailbackScope{Machine: m.names().Title()}.Command()
+		if r.names().OfGateway() {
+			command = r.Command()
+		}
+		return api.Step("to bring the volumes home without its unsent writes if it is lost, run on "+m.Home,
+			command+" --lost")
 	case role == AtHome && !started:
-		return api.Step("if it is lost, stay at the standby site"+atNode, r.Command()+" --cancel")
+		return api.Step("to stay at the standby site if it is lost"+atNode, r.Command()+" --cancel")
 	case role == AtNode:
-		atNode = "; run at another node"
+		atNode = ", run on another node"
 	}
 
-	return api.Step("if it is lost, give the failback up, which leaves every machine where it is"+atNode, r.Command()+" --cancel --force")
+	return api.Step("to give the failback up if it is lost, which leaves everything where it is"+atNode, r.Command()+" --cancel --force")
 }

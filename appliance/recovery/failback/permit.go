@@ -82,7 +82,19 @@ func (p Permit) Scope() api.FailbackScope {
 	if p.Plan != "" {
 		return api.FailbackScope{Plan: p.Plan}
 	}
+	if p.Served {
+		group := api.FailbackMachine{Name: cmp.Or(p.Name, p.Machine), Served: true, Aliases: p.Aliases}
+		return api.FailbackScope{Machine: group.Title()}
+	}
 	return api.FailbackScope{Machine: cmp.Or(p.Name, p.Machine)}
+}
+
+// Subject returns "machine NAME" for a message, or "group NAME" for attached volumes.
+func (p Permit) Subject() string {
+	if p.Served {
+		return "group " + p.Machine
+	}
+	return "machine " + p.Machine
 }
 
 // In reports whether p belongs to a machine or a plan.

@@ -226,7 +226,11 @@ func (r *Record) advance(now time.Time) {
 	case r.Stopping.IsZero():
 		r.beginStopping(now)
 	case now.Sub(r.latest(CatchUp, Stop, Seal, Finish)) > patience && now.Sub(r.Advanced) > patience:
-		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while the machines were being shut down; %s", patience.Minutes(), r.unfinished(now)))
+		doing := "the machines were being shut down"
+		if r.names().OnlyVolumes() {
+			doing = "the volumes were being handed over"
+		}
+		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while %s; %s", patience.Minutes(), doing, r.unfinished(now)))
 	}
 }
 
@@ -267,7 +271,7 @@ func (r *Record) requestCancel(by Caller, now time.Time) error {
 		r.retreat(now)
 	case r.retreatReason() != "":
 	case !r.Switched.IsZero():
-		return api.WithAdvice(fmt.Errorf("%w: the failback of %s cannot be canceled, because its machines have been switched to their home hosts", api.ErrConflict, r.Title()),
+		return api.WithAdvice(fmt.Errorf("%w: the failback of %s cannot be canceled, because it has already switched to the home site", api.ErrConflict, r.Title()),
 			api.Step("to see its progress", r.Command()+" --status"))
 	default:
 		r.cancel("an operator canceled it at " + by.String())

@@ -63,7 +63,7 @@ func (r *Record) retreatReason() string {
 // "".
 func (r *Record) retreatAction(now time.Time) string {
 	if waiting := r.unconfirmed(); len(waiting) > 0 && now.Sub(waiting[0].Retreat) > silenceGrace {
-		return api.Step("gateway "+waiting[0].Home+" has not confirmed that machine "+waiting[0].Name+" is off; if you are sure that it is, run at node "+r.Node,
+		return api.Step("gateway "+waiting[0].Home+" has not confirmed that machine "+waiting[0].Name+" is off; if you are sure that it is, run on "+r.Node,
 			r.Command()+" --cancel --force")
 	}
 	if r.startStalled(now, errorGrace) {

@@ -27,6 +27,13 @@ type proposal struct {
 	Group   string
 	Domain  failback.Domain
 	Effect  string
+	Hosts   []api.AttachedHost // the disconnected hosts that the confirmation declares detached
+}
+
+// effects returns the paragraphs that the administrator confirms.
+func (p proposal) effects() []string {
+	all := []string{p.Effect, describeDisconnected(p.Hosts), p.warning}
+	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
 // failbackID matches the IDs that may become part of a file's name.
@@ -49,7 +56,15 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 
 	if !unfinished(run) {
 		return run, api.Advise(fmt.Errorf("%w: the latest failback of %s is %s, so there is nothing to authorize", api.ErrConflict, run.Title(), run.Stage), "%s",
-			api.Step("to start another one, first run at a provider node", run.Command()))
+			api.Step("to start another one, first run on "+run.Node, run.Command()))
+	}
+
+	namesOneGroup := slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool {
+		return m.Name == in.Machine || slices.Contains(m.Aliases, in.Machine)
+	})
+	if namesOneGroup && len(run.Machines) > 1 && run.FailbackScope != in.FailbackScope && run.OfGateway() {
+		err := fmt.Errorf("%w: %s returns together with the other groups of %s", api.ErrConflict, in.Machine, run.Title())
+		return run, api.WithAdvice(err, api.Step("to authorize that failback", run.Command()))
 	}
 
 	proposals, err := s.proposeAll(ctx, &run, orders, in)
@@ -81,8 +96,12 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 		if err := s.gateway.Permit(p.order, p.Domain); err != nil {
 			return run, err
 		}
+		if err := s.c.forgetHosts(p.order.GroupName, p.Hosts); err != nil {
+			return run, err
+		}
 
-		s.c.Proc.Event("warning", "failback.authorized", fmt.Sprintf("failback %s was authorized: %s", run.ID, p.Effect))
+		effects := strings.Join(p.effects(), " ")
+		s.c.Proc.Event("warning", "failback.authorized", fmt.Sprintf("failback %s was authorized: %s", run.ID, effects))
 		report.Updates = append(report.Updates, permittedUpdate(p.order))
 	}
 
@@ -154,19 +173,23 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 
 		switch {
 		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable) || errors.Is(err, errStillProtected)):
-			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
+			return nil, fmt.Errorf("%s: %w", o.Subject(), err)
 		case err != nil:
-			refusals = errors.Join(refusals, fmt.Errorf("machine %s: %w", o.Name, err))
+			refusals = errors.Join(refusals, fmt.Errorf("%s: %w", o.Subject(), err))
 			cause := strings.TrimSuffix(err.Error()+"; "+api.ProblemOf(err).Action, "; ")
 			proposals = append(proposals, proposal{
 				order:   o,
 				Group:   o.Group,
 				refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause),
 			})
-			run.Effects = append(run.Effects, "Machine "+o.Name+" is not authorized, so it stays at the standby site with the machines that depend on it: "+cause)
+			stays := "Machine " + o.Name + " is not authorized, so it stays at the standby site with the machines that depend on it"
+			if o.Served {
+				stays = "Group " + o.GroupName + " is not authorized, so it stays at the standby site"
+			}
+			run.Effects = append(run.Effects, stays+": "+cause)
 		case needed:
 			proposals, plans = append(proposals, p), append(plans, p.plan)
-			run.Effects = append(run.Effects, strings.TrimSpace(p.Effect+" "+p.warning))
+			run.Effects = append(run.Effects, p.effects()...)
 		}
 	}
 
@@ -181,11 +204,30 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 	return proposals, err
 }
 
-// needsPermit reports whether an order has no permit with the arguments of a request. It refuses
-// arguments that can have no effect.
+// proposeHosts is the proposal for attached volumes that have a permit. It has the hosts that were
+// disconnected since the authorization, for which the failback would wait forever.
+func (s *Manager) proposeHosts(o failback.Order) proposal {
+	p := proposal{order: o, Group: o.Group}
+	permit, err := s.gateway.Permits.Load(o.Group)
+	if err != nil || !permit.Writes() {
+		return p
+	}
+
+	if g, err := s.c.Groups.Find(permit.Machine); err == nil { // a replacement gateway may not have it yet
+		p.order.GroupName = g.Name
+		_, p.Hosts = splitHosts(g)
+	}
+	return p
+}
+
+// needsPermit reports whether an order has no permit with the arguments of a request, or waits for
+// further disconnected hosts. It refuses arguments that can have no effect.
 func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, error) {
 	if o.Served {
-		return !o.Canceled && o.Role == failback.AtHome && !s.gateway.Permitted(o), nil
+		if o.Canceled || o.Role != failback.AtHome {
+			return false, nil
+		}
+		return !s.gateway.Permitted(o) || len(s.proposeHosts(o).Hosts) > 0, nil
 	}
 	if o.Canceled || !s.gateway.Permitted(o) {
 		return !o.Canceled, nil
@@ -210,6 +252,9 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	p.order, p.Group = o, o.Group
 	if !failbackID.MatchString(o.Failback) || config.CheckGroupName(o.GroupName) != nil {
 		return p, fmt.Errorf("%w: the cluster has sent the invalid names %.80q and %.80q", api.ErrInvalid, o.Failback, o.GroupName)
+	}
+	if o.Served && s.gateway.Permitted(o) {
+		return s.proposeHosts(o), nil
 	}
 	if o.Served {
 		return homeVolumes{s.c}.propose(ctx, o)

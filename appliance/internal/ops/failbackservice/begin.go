@@ -27,7 +27,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		return api.FailbackRun{}, fmt.Errorf("%w: a provider node cannot authorize a failback; give --dir and --libvirt at the home gateway", api.ErrInvalid)
 	}
 
-	scope, err := s.resolve(ctx, in.FailbackScope)
+	scope, ofGateway, err := s.resolve(ctx, in.FailbackScope)
 	if err != nil {
 		return api.FailbackRun{}, err
 	}
@@ -39,19 +39,28 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 
 	var notes []string
 	err = s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
+		notes = nil
 		st, err := s.c.Cluster.Refresh(ctx)
 		if err != nil {
 			return nil, err
 		}
 
-		order, err := s.startOrder(ctx, st, in)
-		if err != nil {
+		var order []api.RunMachine
+		if ofGateway {
+			order, notes = s.selectOfGateway(st, scope)
+		} else if order, err = s.startOrder(ctx, st, in); err != nil {
 			return nil, err
 		}
 
 		r := &failback.Record{ID: fmt.Sprintf("%s-%04x", time.Now().UTC().Format("20060102-150405"), rand.N(1<<16)), Node: s.c.Proc.CertName}
-		if notes, err = s.c.addMachines(r, st, order, in.FailbackScope); err != nil {
+		leftOut, err := s.c.addMachines(r, st, order, scope)
+		if err != nil {
 			return nil, err
+		}
+
+		notes = append(notes, leftOut...)
+		if len(r.Machines) == 0 {
+			return nil, errNothingAway(scope, ofGateway, notes)
 		}
 
 		returning := s.unfinishedAtNode()
@@ -148,7 +157,7 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 		case record.GetKind() != api.SourceVM:
 			notes = append(notes, "machine "+name+" is left out, because it is not known as a protected VM")
 		case live.GetClone() != "" && live.GetNode() != r.Node:
-			return nil, api.WithAdvice(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), api.Step("run at that node", scope.Command()))
+			return nil, api.WithAdvice(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), api.Step("run on "+live.GetNode(), scope.Command()))
 		default:
 			m.Facts = failback.Facts{
 				Name:      name,
@@ -162,13 +171,19 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 		}
 	}
 
-	if len(r.Machines) == 0 {
-		return nil, api.WithAdvice(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there",
-			api.ErrConflict, scope.Title()),
-			api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
+	return notes, nil
+}
+
+func errNothingAway(scope api.FailbackScope, ofGateway bool, notes []string) error {
+	if ofGateway {
+		err := fmt.Errorf("%w: gateway %s has no volumes at the standby site that a new failback could return",
+			api.ErrConflict, scope.Machine)
+		return api.WithAdvice(err, api.Steps(append(notes, api.Step("to see where the groups are", "weir group list"))...))
 	}
 
-	return notes, nil
+	return api.WithAdvice(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there",
+		api.ErrConflict, scope.Title()),
+		api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
 }
 
 func placeOf(live *rpc.MachinePlace) failback.Place {
@@ -206,7 +221,7 @@ func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
 		}
 		g := cluster.GroupByID(st, m.Group)
 		if m.Home == "" || m.Home == protectorOf(g) || (m.Served && serverOf(g, m.Home) == "") {
-			return api.Advise(fmt.Errorf("%w: machine %s has no home other than the host on which it runs", api.ErrConflict, m.Name), "name the gateway of its home host with --to")
+			return api.Advise(fmt.Errorf("%w: %s has no home other than the host on which it is", api.ErrConflict, m.Subject()), "name the gateway of its home host with --to")
 		}
 	}
 

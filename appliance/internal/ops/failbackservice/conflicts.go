@@ -20,7 +20,7 @@ func (s *Manager) unfinishedAtNode() (ops []gate.Op) {
 	for _, r := range s.coordinator.Runs() {
 		for _, m := range r.Machines {
 			if unfinished(r) {
-				ops = append(ops, operation(m.GroupID, m.Name, failback.HowToEnd(r.FailbackScope, r.Stage)))
+				ops = append(ops, operation(m.GroupID, m.Title(), failback.HowToEnd(r.Command(), r.Stage)))
 			}
 		}
 	}
@@ -42,8 +42,8 @@ func (s *Manager) Permitted(g *group.Group) []gate.Op {
 		return nil
 	}
 
-	scope := cmp.Or(run.FailbackScope, api.FailbackScope{Machine: machine})
-	advice := failback.HowToEnd(scope, run.Stage)
+	run.FailbackScope = cmp.Or(run.FailbackScope, api.FailbackScope{Machine: machine})
+	advice := failback.HowToEnd(run.Command(), run.Stage)
 	if _, _, unreachable := s.c.Cluster.Latest(); unreachable != nil && damage != nil {
 		advice = fmt.Sprintf("its permit cannot be read: %v; wait until the cluster answers, or delete that file and its backup if the cluster is lost", damage)
 	} else if unreachable != nil && p.Role == failback.AtHome {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -19,7 +20,8 @@ import (
 // stranded is an outdated group of this gateway, and the cluster's status of it.
 type stranded struct {
 	*group.Group
-	seen *rpc.GroupStatus
+	seen  *rpc.GroupStatus
+	hosts []api.AttachedHost // the disconnected hosts that the confirmation declares detached
 }
 
 func (g stranded) id() string { return g.Path.ID().String() }
@@ -57,7 +59,7 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 			return api.FailbackRun{}, err
 		}
 
-		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil))
+		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil, g.hosts))
 		run.Effects = append(run.Effects, effect)
 
 		run.Machines = append(run.Machines, api.FailbackMachine{
@@ -97,6 +99,11 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 	}
 
 	run, _ := scope.Find(runs) // there need not be one
+	if run.OfGateway() && run.FailbackScope != scope {
+		run = api.FailbackRun{} // the name of one group selects only that group
+	}
+
+	var failedOver []stranded
 	for _, g := range s.c.Groups.Serving() {
 		seen := cluster.GroupByID(st, g.Path.ID().String())
 		if seen == nil {
@@ -110,9 +117,20 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 
 		named := scope.Machine != "" && slices.Contains(names, scope.Machine)
 		inRun := slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool { return m.Served && m.GroupID == g.Path.ID().String() })
-		if (named || inRun) && seen.GetGatewayName() != s.c.Proc.CertName {
-			found = append(found, stranded{g, seen})
+		if seen.GetGatewayName() == s.c.Proc.CertName {
+			continue
 		}
+
+		_, hosts := splitHosts(g)
+		if named || inRun {
+			found = append(found, stranded{g, seen, hosts})
+		} else if describe.Served(seen) && seen.GetMachine().GetKind() == "" {
+			failedOver = append(failedOver, stranded{g, seen, hosts})
+		}
+	}
+
+	if len(found) == 0 && scope.Machine == s.c.Proc.CertName {
+		found = failedOver
 	}
 
 	if len(found) == 0 {
@@ -127,7 +145,7 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 // checkStranded returns what taking a group back loses and overwrites, or why that is refused.
 func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string, _ error) {
 	remote := describe.Group(g.seen, time.Now())
-	command := api.FailbackScope{Machine: describe.GroupName(g.seen)}.Command()
+	command := api.FailbackScope{Machine: describe.HomeName(g.seen)}.Command()
 	switch holder := remote.Gateway; {
 	case g.Protector() != nil || g.seen.GetMachine().GetKind() != "":
 		return "", api.WithAdvice(fmt.Errorf("%w: --lost is for attached volumes, and %s is a machine", api.ErrInvalid, g.Name),
@@ -138,7 +156,7 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 	case holder.State == api.GatewayHeard || holder.State == api.GatewayUnknown:
 		return "", api.WithAdvice(fmt.Errorf("%w: group %s was not taken, because %s", api.ErrConflict, g.Name, holder.Text()),
 			api.Steps("a gateway counts as lost once it has been unreachable for 15 seconds",
-				api.Step("to bring the volumes home with all their writes, run at a provider node and then here", command)))
+				api.Step("to bring the volumes home with all their writes, run on a provider node and then here", command)))
 	}
 
 	h, err := homeVolumes{s.c}.check(ctx, g.Group, g.Path.ID())
@@ -149,12 +167,14 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 		return "", errNotServed(g.seen)
 	}
 
-	release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
-	if err != nil {
-		return "", err
+	if connected, _ := splitHosts(g.Group); len(connected) > 0 {
+		release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
+		if err != nil {
+			return "", err
+		}
+		release()
 	}
 
-	release()
 	loss := fmt.Sprintf("The writes that gateway %s has not sent are lost. They amount to %s, plus any later writes.", h.Name, describe.Loss(remote).Text())
 	point := fmt.Sprintf("recovery point %d of %s", h.Point.End, api.TimeText(h.Time))
 	if h.HandedOver() {
@@ -164,13 +184,18 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 		point = fmt.Sprintf("recovery point %d", readable.End)
 	}
 
-	return fmt.Sprintf("%s Group %s returns at its %s. Make sure that no host still uses it at gateway %s.\n%s",
-		loss, g.Name, point, h.Name, volumeEffects(g.Group, h)), nil
+	effect = fmt.Sprintf("%s Group %s returns at its %s. Make sure that no host still uses it at gateway %s.\n%s\n%s",
+		loss, g.Name, point, h.Name, volumeEffects(g.Group, h), describeDisconnected(g.hosts))
+	return strings.TrimSpace(effect), nil
 }
 
 // takeStranded ends the part of a group in any failback of the cluster, and starts to take it back.
 // It can be repeated.
 func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.FailbackRun) error {
+	if err := s.c.forgetHosts(g.Name, g.hosts); err != nil {
+		return err
+	}
+
 	for _, r := range runs {
 		if !unfinished(r) || !slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.id() && m.LeftOut == "" }) {
 			continue
@@ -200,7 +225,7 @@ func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.Failb
 // nextSteps says how to get standby disks again, and what to do with the lost gateway.
 func (g stranded) nextSteps() string {
 	lost, live := g.seen.GetGatewayName(), g.seen.GetMachine().GetLive()
-	steps := []string{api.Step("if gateway "+lost+" returns, its volumes are outdated; copy any unsent writes that you need from them, and then run there",
+	steps := []string{api.Step("if gateway "+lost+" returns, its volumes are outdated; copy any unsent writes that you need from them, and then run on "+lost,
 		"weir group delete "+shell.Word(g.seen.GetName()))}
 
 	var commands []string

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -94,7 +95,7 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 	for i, p := range permits {
 		reclaim := func(ctx context.Context) error { return s.reclaimerOf(p).reclaim(ctx, p, in.Reclaim, online) }
 		if err := s.gateway.Reclaim(ctx, p, reclaim); err != nil {
-			return run, fmt.Errorf("machine %s: %w", p.Machine, err)
+			return run, fmt.Errorf("%s: %w", p.Subject(), err)
 		}
 		s.c.Proc.Event("warning", "failback.reclaimed", fmt.Sprintf("failback %s was ended at this host: %s", p.Failback, run.Effects[i]))
 		run.Notes = append(run.Notes, s.reclaimerOf(p).nextAfterReclaim(ctx, p, online))
@@ -114,6 +115,15 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 		scope = asPlan
 	}
 
+	// The name of a gateway counts only if nothing else has that name.
+	inScope := func(p failback.Permit) bool { return p.In(scope) }
+	if scope.Plan == "" && !slices.ContainsFunc(all, inScope) {
+		inScope = func(p failback.Permit) bool {
+			wasHome := strings.HasPrefix(p.Scope().Machine, scope.Machine+"/")
+			return p.Served && (wasHome || scope.Machine == s.c.Proc.CertName)
+		}
+	}
+
 	asking, cancel := context.WithTimeout(ctx, reclaimWait)
 	defer cancel()
 
@@ -121,14 +131,14 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 	for _, p := range all {
 		// A permit of release 0.4.0 does not name its plan.
 		known, _ := s.agent.Find(func(r api.FailbackRun) bool { return r.ID == p.Failback })
-		if p.Role != failback.AtHome || !p.In(scope) && known.FailbackScope != scope {
+		if p.Role != failback.AtHome || (!inScope(p) && known.FailbackScope != scope) {
 			continue
 		}
 
 		if i := slices.IndexFunc(state.Runs, func(r api.FailbackRun) bool { return r.ID == p.Failback && unfinished(r) }); i >= 0 {
 			r := state.Runs[i]
 			return nil, true, api.Advise(fmt.Errorf("%w: the standby site is reachable, and the failback of %s continues", api.ErrConflict, r.Title()),
-				"%s", failback.HowToEnd(r.FailbackScope, r.Stage))
+				"%s", failback.HowToEnd(r.Command(), r.Stage))
 		}
 
 		guarded, err := s.reclaimerOf(p).fetched(ctx, p)

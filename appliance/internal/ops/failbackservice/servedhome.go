@@ -71,8 +71,10 @@ func (s homeVolumes) propose(ctx context.Context, o failback.Order) (proposal, e
 	}
 
 	p.Effect = volumeEffects(g, h)
-	if hosts := hostsOf(g); hosts != "" {
-		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + hosts + "."
+	connected, disconnected := splitHosts(g)
+	p.Hosts = disconnected
+	if len(connected) > 0 {
+		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + api.DescribeHosts(connected) + "."
 	}
 	return p, nil
 }
@@ -347,8 +349,9 @@ func (s homeVolumes) reclaim(ctx context.Context, p failback.Permit, kind string
 
 func (homeVolumes) nextAfterReclaim(_ context.Context, p failback.Permit, online bool) string {
 	if online {
-		command := api.FailbackScope{Machine: cmp.Or(p.Name, p.Machine)}.Command()
-		return api.Steps(api.Step("group "+p.Machine+" stays read-only on this gateway; to bring it home, run at a provider node and then here", command),
+		p.Plan = "" // --lost needs the name of the group
+		command := p.Scope().Command()
+		return api.Steps(api.Step("group "+p.Machine+" stays read-only on this gateway; to bring it home, run on a provider node and then here", command),
 			api.Step("if the gateway that served it is lost, run here instead", command+" --lost"))
 	}
 	return api.Step("make sure that no host uses group "+p.Machine+" at the standby site, and make it writable here",

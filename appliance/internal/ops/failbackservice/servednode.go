@@ -77,7 +77,7 @@ func (c Components) findGroup(st *rpc.StatusReply, name string) (*rpc.GroupStatu
 		case !slices.Contains(f.Aliases, name):
 		case away:
 			found = g
-			commands = append(commands, api.FailbackScope{Machine: f.Name}.Command())
+			commands = append(commands, api.FailbackScope{Machine: f.Home + "/" + f.GroupName}.Command())
 		case found == nil:
 			found = g
 		}
@@ -88,52 +88,101 @@ func (c Components) findGroup(st *rpc.StatusReply, name string) (*rpc.GroupStatu
 	}
 
 	if found == nil {
-		return nil, api.Advise(fmt.Errorf("%w: machine %q; no plan, group or volume has that name either", api.ErrNotFound, name),
+		return nil, api.Advise(fmt.Errorf("%w: machine %q; no plan, group, volume or home gateway has that name either", api.ErrNotFound, name),
 			"%s", api.Step("to list the machines", "weir machine list"))
 	}
 
 	return found, nil
 }
 
-// resolve turns any name of a machine, a group, a volume or a plan into the scope under which its
-// failback is recorded.
-func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.FailbackScope, error) {
+// resolve turns any name of a machine, a group, a volume, a plan or a home gateway into the scope
+// under which its failback is recorded. A gateway counts only if its name selects nothing else that
+// could return.
+func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (_ api.FailbackScope, ofGateway bool, _ error) {
 	if scope.Plan != "" {
-		return scope, nil
+		return scope, false, nil
 	}
 
 	st, err := s.c.Cluster.Refresh(ctx)
 	if err != nil {
-		return scope, err
+		return scope, false, err
 	}
 
-	continues := slices.ContainsFunc(s.coordinator.Runs(), func(r api.FailbackRun) bool { return r.FailbackScope == scope && unfinished(r) })
-	if continues || describe.FindMachine(st.GetGroups(), scope.Machine).GetMachine().GetKind() != "" {
-		return scope, nil
+	for _, r := range s.coordinator.Runs() {
+		if r.FailbackScope == scope && unfinished(r) {
+			return scope, r.OfGateway(), nil
+		}
+	}
+	if describe.FindMachine(st.GetGroups(), scope.Machine).GetMachine().GetKind() != "" {
+		return scope, false, nil
 	}
 
 	plan := api.FailbackScope{Plan: scope.Machine}
 	_, err = s.c.Plans.StartOrder(ctx, plan.Plan, api.Selection{})
 	isPlan := !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid)
+	isGateway := len(s.c.groupsOfHome(st, scope.Machine)) > 0
+
+	var f failback.Facts
+	var away bool
 	g, err := s.c.findGroup(st, scope.Machine)
-	if isPlan && errors.Is(err, api.ErrNotFound) {
-		return plan, nil
-	}
-	if err != nil {
-		return scope, err
+	if err == nil {
+		f, away = s.c.servedFacts(g)
+	} else if !errors.Is(err, api.ErrNotFound) {
+		return scope, false, err
 	}
 
-	f, away := s.c.servedFacts(g)
 	switch {
 	case isPlan && away:
 		alone := api.FailbackScope{Machine: f.Home + "/" + f.GroupName}
-		return scope, api.Advise(fmt.Errorf("%w: %q is ambiguous", api.ErrConflict, scope.Machine),
+		return scope, false, api.Advise(fmt.Errorf("%w: %q is ambiguous", api.ErrConflict, scope.Machine),
 			"%s", api.Step("run one of these commands", plan.Command(), alone.Command()))
 	case isPlan:
-		return plan, nil
+		return plan, false, nil
+	case isGateway && !away:
+		return scope, true, nil
 	}
 
-	return api.FailbackScope{Machine: f.Name}, nil
+	return api.FailbackScope{Machine: f.Name}, false, err
+}
+
+// groupsOfHome returns the groups whose home is a gateway, wherever they are.
+func (c Components) groupsOfHome(st *rpc.StatusReply, gateway string) (groups []*rpc.GroupStatus) {
+	for _, g := range st.GetGroups() {
+		if c.homeOf(g) == gateway {
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
+// selectOfGateway returns the groups of attached volumes that return with their home gateway, which
+// are those that were failed over or cut over. The notes name all else of that gateway that is away.
+func (s *Manager) selectOfGateway(st *rpc.StatusReply, scope api.FailbackScope) (order []api.RunMachine, notes []string) {
+	runs := s.coordinator.Runs()
+	for _, g := range s.c.groupsOfHome(st, scope.Machine) {
+		f, away := s.c.servedFacts(g)
+		other := slices.IndexFunc(runs, func(r api.FailbackRun) bool {
+			has := slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == f.Group })
+			return has && unfinished(r) && r.FailbackScope != scope
+		})
+
+		switch m := g.GetMachine(); {
+		case other >= 0:
+			notes = append(notes, api.Step("the failback of "+runs[other].Title()+" is separate; to see its progress",
+				runs[other].Command()+" --status"))
+		case m.GetKind() == api.SourceVM && m.GetLive() != nil:
+			notes = append(notes, api.Step("VM "+m.GetName()+" is left out; to bring it home, name its plan, or run",
+				api.FailbackScope{Machine: m.GetName()}.Command()))
+		case m.GetLive() != nil:
+			order = append(order, api.RunMachine{GroupID: f.Group})
+		case away && m.GetKind() == "":
+			notes = append(notes, api.Step(f.Subject()+" is left out, because it was not failed over; to bring it home too, run",
+				api.FailbackScope{Machine: f.Home + "/" + f.GroupName}.Command()))
+		}
+	}
+
+	slices.Sort(notes)
+	return order, slices.Compact(notes)
 }
 
 // disksOf returns the disks of the failover. If the cluster has no record of them, these are the

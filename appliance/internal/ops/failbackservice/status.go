@@ -34,6 +34,12 @@ func (s *Manager) fromPermits() (runs []api.FailbackRun) {
 				Stage:         api.StageWaiting,
 				Machines:      []api.FailbackMachine{},
 			}
+
+			// Only the failback of a gateway has several permits and no plan.
+			isSibling := func(other failback.Permit) bool { return other.Failback == p.Failback && other.Group != p.Group }
+			if p.Plan == "" && slices.ContainsFunc(permits, isSibling) {
+				r.Machine = s.c.Proc.CertName
+			}
 		}
 
 		if r.Action = reclaimAdvice(r.FailbackScope); !over {

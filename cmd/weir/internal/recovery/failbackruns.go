@@ -32,13 +32,15 @@ type vmFailback struct {
 func FailbackCommand() *cobra.Command {
 	var b vmFailback
 	c := &cobra.Command{
-		Use:   "failback [MACHINE]",
+		Use:   "failback [GATEWAY|MACHINE]",
 		Short: "Return failed-over VMs and attached volumes to their home site",
 		Args:  cobra.MaximumNArgs(1),
 		Long: "Run this on a provider node, and then on the gateway of each home host, where it authorizes overwriting the VMs. Weir copies\n" +
 			"the differences while the machines run, shuts them down, and starts them at home. The command returns when the failback has\n" +
 			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.\n\n" +
-			"MACHINE may also be a volume, a group or a plan. Attached volumes return as soon as their hosts have detached at both sites.",
+			"GATEWAY returns all attached volumes of that home gateway. MACHINE may also be a volume, a group or a plan. Attached volumes\n" +
+			"return as soon as their hosts have detached at both sites. The authorization lists the hosts that never logged out at home,\n" +
+			"and confirms that they have removed their old attachments.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				b.in.Machine = args[0]
@@ -73,7 +75,7 @@ func (b *vmFailback) check(c *cobra.Command) error {
 	starts := slices.ContainsFunc([]string{"host", "machine", "to", "hold", "yes", "dry-run", "dir", "libvirt", "release", "undo", "lost"}, c.Flags().Changed)
 	switch {
 	case b.in.Plan != "" && b.in.Machine != "", b.in.Plan == "" && b.in.Machine == "" && (starts || b.cancel || c.Flags().Changed("plan")):
-		return fmt.Errorf("%w: give either a machine, or --plan with the name of a plan", exit.ErrUsage)
+		return fmt.Errorf("%w: give either a gateway, a volume or a machine, or --plan with the name of a plan", exit.ErrUsage)
 	case b.force && !b.cancel:
 		return fmt.Errorf("%w: --force needs --cancel", exit.ErrUsage)
 	case b.status && b.cancel, starts && (b.status || b.cancel):
@@ -122,7 +124,11 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	case err != nil || !follows:
 		return err
 	case run.Action != "" && (run.Stage == api.StageStarting || run.Stage == api.StageCanceling):
-		return api.Advise(errors.New("a machine may be running at neither site"), "%s", run.Action)
+		state := "a machine may be running at neither site"
+		if run.OnlyVolumes() {
+			state = "a volume may be served at neither site"
+		}
+		return api.Advise(errors.New(state), "%s", run.Action)
 	case run.Action != "" || b.in.Reclaim != "":
 	case run.Ended.IsZero():
 		state := "the failback continues when the hosts have detached"
@@ -133,7 +139,11 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	case run.Stage == api.StageCanceled && !b.cancel:
 		return fmt.Errorf("the failback of %s was canceled", run.Title())
 	case len(run.LeftOut()) > 0 && !b.cancel:
-		return api.Advise(errors.New("some machines are still at the standby site"), "%s", api.Step("remove the cause, and run at node "+run.Node, run.Command()))
+		state := "some machines are still at the standby site"
+		if run.OnlyVolumes() {
+			state = "some volumes are still at the standby site"
+		}
+		return api.Advise(errors.New(state), "%s", api.Step("when you have removed the cause, run on "+run.Node, run.Command()))
 	}
 
 	return nil
@@ -147,7 +157,8 @@ func (b *vmFailback) list(c *cobra.Command, d *client.Client) error {
 
 	return b.remote.Print(c, list, func(p *output.Printer) {
 		if len(list.Items) == 0 {
-			render.Advice(p, "", api.Step("there is no failback; to start one, run at a provider node", "weir failback --plan PLAN"))
+			render.Advice(p, "", api.Step("there is no failback; to start one, run on a provider node",
+				"weir failback GATEWAY", "weir failback --plan PLAN"))
 		}
 		for _, run := range list.Items {
 			showFailbackRun(p, run)
@@ -247,26 +258,30 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 	p.Line("Failback of %s: %s", run.Title(), run.Text())
 	render.Advice(p, "  do: ", run.Advice())
 	p.Line("")
-	p.Row("MACHINE", "HOME", "TASK")
+	if run.OnlyVolumes() {
+		p.Row("GROUP", "HOME", "TASK")
+	} else {
+		p.Row("MACHINE", "HOME", "TASK")
+	}
 
 	for _, m := range run.Machines {
 		task := cmp.Or(m.Progress.What, "-")
 		if m.Progress.Total > 0 {
 			task += fmt.Sprintf(", %d%%", 100*m.Progress.Done/m.Progress.Total)
 		}
-		p.Row(m.Name, m.Home, task)
+		p.Row(m.Title(), m.Home, task)
 	}
 
 	notes := slices.Concat(run.Notes, run.Effects, run.HostSteps())
 	for _, m := range run.Machines {
 		if u := m.Unsent; len(u.Files) > 0 {
-			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Name, output.Size(u.Bytes), u.Snapshot), u.Files...))
+			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Title(), output.Size(u.Bytes), u.Snapshot), u.Files...))
 		}
 		if m.LeftOut != "" {
-			notes = append(notes, m.Name+" stays at the standby site: "+m.LeftOut)
+			notes = append(notes, m.Title()+" stays at the standby site: "+m.LeftOut)
 		}
 		if m.Error != "" && len(run.Machines) > 1 { // the first line has only one
-			notes = append(notes, m.Name+": "+m.Error)
+			notes = append(notes, m.Title()+": "+m.Error)
 		}
 	}
 
