@@ -202,28 +202,43 @@ func (r FailbackRun) Command() string {
 	return r.FailbackScope.Command()
 }
 
-// HostSteps says what an operator must do for attached volumes at the present stage.
+// HostSteps says what an operator must do for attached volumes at the present stage. The commands
+// that detach the volumes are in the field Detach of each machine.
 func (r FailbackRun) HostSteps() (steps []string) {
+	var homes, hosts []string
+	returned := map[string][]string{} // by home gateway, its volumes
 	for _, m := range r.Machines {
 		switch {
 		case !m.Served || m.LeftOut != "":
 		case slices.Contains(m.Finished, "start"):
-			steps = append(steps, Step("attach the hosts of "+m.Title()+" at gateway "+m.Home+"; for their commands, run there",
-				"weir volume attach VOLUME"))
+			homes = append(homes, m.Home)
+			returned[m.Home] = append(returned[m.Home], m.Volumes()...)
 		case r.Stage == StageCanceled && len(m.Finished) > 0 && !m.Lost:
-			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; to discard that data, run on "+m.Home,
-				FailbackScope{Machine: m.Title()}.Command()+" --undo"))
-		case m.Hosts != "" && r.Reason == "":
-			if m.Error == "" {
-				steps = append(steps, "at the standby site, "+m.Hosts+"; the stage stopping waits until the hosts have detached")
+			command := FailbackScope{Machine: m.Title()}.Command()
+			if r.OfGateway() {
+				command = r.Command()
 			}
-			for _, host := range m.Detach {
-				steps = append(steps, Step("to detach volume "+host.Volume+" from "+host.On, host.Detach...))
-			}
+			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; "+
+				"to discard that data, run on "+m.Home, command+" --undo"))
+		case m.Hosts != "" && r.Reason == "" && m.Error == "":
+			hosts = append(hosts, m.Hosts)
 		}
 	}
 
-	return steps
+	if len(hosts) > 0 {
+		steps = append(steps, "at the standby site, "+strings.Join(hosts, "; ")+
+			"; the stage stopping waits until the hosts have detached")
+	}
+
+	slices.Sort(homes)
+	for _, home := range slices.Compact(homes) {
+		if volumes := returned[home]; len(volumes) > 0 {
+			steps = append(steps, Step("to print the steps that attach the volumes at home, run on "+home,
+				"weir volume attach "+shell.Join(volumes...)))
+		}
+	}
+
+	return slices.Compact(steps)
 }
 
 // Obstacle returns why the failback cannot proceed, and what to do. The cause is empty if it
@@ -347,6 +362,7 @@ type FailbackMachine struct {
 	Lost    bool     `json:"lost,omitempty" doc:"the gateway that served it was declared lost"`
 
 	Detach []HostSteps `json:"detach,omitempty" doc:"how those hosts detach the volumes"`
+	NBD    []string    `json:"nbd,omitempty" doc:"the volumes that those hosts use over NBD"`
 }
 
 // Title returns the name of the machine, or GATEWAY/GROUP as at their home for attached volumes.
@@ -371,6 +387,16 @@ func (m FailbackMachine) Volumes() []string {
 		}
 	}
 	return nil
+}
+
+// ServedBy returns the gateway that served a group when its failback began, or "".
+func (m FailbackMachine) ServedBy() string {
+	for _, alias := range slices.Backward(m.Aliases) {
+		if gateway, _, isFullName := strings.Cut(alias, "/"); isFullName {
+			return gateway
+		}
+	}
+	return ""
 }
 
 // Cause returns the first line of the error.

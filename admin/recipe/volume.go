@@ -64,6 +64,22 @@ func OfHostSteps(steps []api.HostSteps) (volumes []Volume) {
 	return volumes
 }
 
+// OfFailback returns the volumes that hosts must detach at the standby site, for the task [Detach].
+func OfFailback(run api.FailbackRun) (volumes []Volume) {
+	for _, m := range run.Machines {
+		if m.LeftOut != "" || run.Reason != "" {
+			continue
+		}
+		for _, v := range OfHostSteps(m.Detach) {
+			if slices.Contains(m.NBD, v.Name) {
+				v.Protocol = api.ProtocolNBD
+			}
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
+}
+
 // find returns the volume's steps with an ID.
 func (v Volume) find(id Kind) (api.AttachRecipe, bool) {
 	i := slices.IndexFunc(v.Steps, func(r api.AttachRecipe) bool { return Kind(r.ID) == id })

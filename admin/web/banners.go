@@ -73,6 +73,31 @@ func systemBanners(st api.Status) banners {
 	return out
 }
 
+// joinByHome makes one banner of the served groups that one failback returns, or would return.
+func joinByHome(groups []servedGroup) (joined []servedGroup) {
+	for _, g := range groups {
+		i := slices.IndexFunc(joined, func(other servedGroup) bool {
+			sameFailback := g.Running && other.Running && g.Failback == other.Failback
+			return g.home == other.home && (sameFailback || (!g.Running && !other.Running))
+		})
+		if i < 0 {
+			joined = append(joined, g)
+			continue
+		}
+
+		all := &joined[i]
+		all.Name = g.home
+		all.Several = true
+		all.Planned = all.Planned && g.Planned
+		all.Volumes = slices.Concat(all.Volumes, g.Volumes)
+		if !all.Running {
+			all.Failback = api.FailbackScope{Machine: g.home}
+		}
+	}
+
+	return joined
+}
+
 // readiness says how much protection the groups have, when none has a problem.
 func readiness(groups []api.Group) (text string) {
 	count := map[string]int{}

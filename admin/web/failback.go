@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 )
 
 func (s *Site) failbackPage() *page {
@@ -30,10 +31,16 @@ func (s *Site) failbackPage() *page {
 	}
 }
 
-// failbackTitle is like scope.Title, but names attached volumes by their group.
+// failbackTitle is like scope.Title, but names attached volumes by their gateway or their group.
 func (v *visit) failbackTitle(scope api.FailbackScope) string {
 	if scope.Plan != "" {
 		return scope.Title()
+	}
+	if run := latestFailback(v.status.Failbacks, scope); run != nil && run.OfGateway() {
+		return run.Title()
+	}
+	if v.namesGateway(scope) {
+		return "gateway " + scope.Machine
 	}
 	if g, found := v.strandedGroup(scope); found {
 		return "group " + g.Elsewhere.From
@@ -42,6 +49,23 @@ func (v *visit) failbackTitle(scope api.FailbackScope) string {
 		return "group " + g.Title()
 	}
 	return scope.Title()
+}
+
+// namesGateway reports whether a scope has the name of a home gateway, and of no machine or group.
+func (v *visit) namesGateway(scope api.FailbackScope) bool {
+	list, _ := v.site.opt.Source.MachineList() // the page reports the error
+	isMachine := slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Name == scope.Machine })
+	isGroup := slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return g.Called(scope.Machine) })
+	if scope.Machine == "" || isMachine || isGroup {
+		return false
+	}
+	if !v.atNode() {
+		return scope.Machine == v.status.Node
+	}
+
+	isHome := func(m api.MachineStatus) bool { return m.Home.Gateway == scope.Machine }
+	isHolder := func(g api.Group) bool { return g.Gateway != nil && g.Gateway.Name == scope.Machine }
+	return slices.ContainsFunc(list.Items, isHome) || slices.ContainsFunc(v.status.Groups, isHolder)
 }
 
 func (v *visit) holdsAttachedVolumes(g api.Group) bool {
@@ -78,6 +102,9 @@ type failbackActions struct {
 	HasMachines   bool            // it returns VMs
 	Away          selection       // the machines that a new failback can return; empty while one is in progress
 	Review        *failbackReview // at a gateway that must authorize it
+	Command       string          // authorizes it
+	Needed        bool            // it is held up, or waits for hosts
+	InUse         []string        // the outdated volumes of this gateway to which hosts are connected
 	Back          *url.URL
 	Awaited       []gatewayLink // the gateways that must authorize it
 	Active, Ended bool
@@ -94,7 +121,8 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		list, err = src.MachineList()
 	}
 	if err != nil {
-		return []part{{"health", "nothing", nil}, {"progress", "problem", api.ProblemOf(err)}, {"actions", "nothing", nil}, {"cancellation", "nothing", nil}}, nil
+		return []part{{"health", "nothing", nil}, {"progress", "problem", api.ProblemOf(err)}, {"detach", "nothing", nil},
+			{"actions", "nothing", nil}, {"cancellation", "nothing", nil}}, nil
 	}
 
 	run := latestFailback(runs, scope)
@@ -114,13 +142,22 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		next.Cancelable = beforeSwitch || startFails
 		for _, gateway := range run.WaitsFor {
 			if link := v.gatewayLink(list, gateway); link.Here && next.Admin {
-				next.Review = v.reviewFailback(ctx, *run)
+				next.Review = v.reviewFailback(ctx, *run, "")
 			} else {
 				next.Awaited = append(next.Awaited, link)
 			}
 		}
+
+		next.Command = run.Command()
+		next.addHomeHosts(ctx, v, *run)
 	} else {
-		next.Away = selectionOf(awayMachines(list, scope), v.wantedFailback())
+		away := awayMachines(list, scope)
+		if v.namesGateway(scope) {
+			away = slices.DeleteFunc(slices.Clone(list.Items), func(m api.MachineStatus) bool {
+				return !isServed(m) || m.Home.Gateway != scope.Machine
+			})
+		}
+		next.Away = selectionOf(away, v.wantedFailback())
 	}
 
 	next.describe(v, run)
@@ -128,7 +165,45 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 	if next.AtNode && next.Ended && len(next.Away) == 0 {
 		outcome = v.nextStep()
 	}
-	return []part{{"health", "situation", outcome}, {"progress", "failbackrun", run}, {"actions", "failbackactions", next}, {"cancellation", "failbackcancel", next}}, nil
+
+	var recipes []recipe.Recipe
+	if run != nil {
+		recipes = recipe.All(recipe.Detach, recipe.OfFailback(*run))
+	}
+
+	return []part{
+		{"health", "situation", outcome},
+		{"progress", "failbackrun", run},
+		{"detach", "failbackdetach", recipes},
+		{"actions", "failbackactions", next},
+		{"cancellation", "failbackcancel", next},
+	}, nil
+}
+
+// addHomeHosts notes, at a home gateway, the hosts that still have its outdated volumes attached.
+// The failback cannot end before they have detached, or before an administrator has confirmed that.
+func (a *failbackActions) addHomeHosts(ctx context.Context, v *visit, run api.FailbackRun) {
+	a.Needed = run.Progress().Waiting != ""
+
+	var disconnected []api.AttachedHost
+	for _, x := range v.status.Volumes {
+		isOutdated := slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool {
+			returnsHere := m.Served && m.Home == v.status.Node && m.GroupID == x.GroupID
+			return returnsHere && m.LeftOut == "" && !slices.Contains(m.Finished, "finish")
+		})
+		if a.AtNode || run.Reason != "" || !isOutdated {
+			continue
+		}
+
+		disconnected = append(disconnected, x.Disconnected...)
+		if len(sessionsOf(v, x)) > 0 {
+			a.InUse = append(a.InUse, x.Name)
+		}
+	}
+
+	if len(disconnected) > 0 && a.Review == nil && a.Admin {
+		a.Review = v.reviewFailback(ctx, run, api.DescribeHosts(disconnected))
+	}
 }
 
 // describe names what the failback returns.
@@ -175,6 +250,15 @@ func (v *visit) lostFailback(ctx context.Context, scope api.FailbackScope) *lost
 	}
 
 	lost := &lostFailback{Scope: api.FailbackScope{Machine: g.Name}, Holder: g.Elsewhere.Holder, Volumes: g.Volumes}
+	if v.namesGateway(scope) {
+		lost.Scope, lost.Volumes = scope, nil
+		for _, other := range v.status.Groups {
+			if servedElsewhere(other) {
+				lost.Volumes = append(lost.Volumes, other.Volumes...)
+			}
+		}
+	}
+
 	if v.query("lost") == "" {
 		return lost
 	}
@@ -227,11 +311,12 @@ type failbackReview struct {
 	Problem *api.Problem
 }
 
-// reviewFailback inspects the host's VMs, which is too costly to repeat every second.
-func (v *visit) reviewFailback(ctx context.Context, run api.FailbackRun) *failbackReview {
+// reviewFailback inspects the host's VMs, which is too costly to repeat every second. A change
+// of hosts, which describes the disconnected ones, repeats the inspection at once.
+func (v *visit) reviewFailback(ctx context.Context, run api.FailbackRun, hosts string) *failbackReview {
 	review := &failbackReview{Dir: v.query("dir")}
 	var err error
-	review.FailbackRun, err = cachedCall(v, "review "+run.ID, 30*time.Second, func() (api.FailbackRun, error) {
+	review.FailbackRun, err = cachedCall(v, "review "+run.ID+hosts, 30*time.Second, func() (api.FailbackRun, error) {
 		return v.site.opt.Source.PreviewFailback(ctx, run.FailbackScope, review.Dir)
 	})
 	if err != nil {

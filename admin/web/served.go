@@ -36,6 +36,9 @@ type servedGroup struct {
 	Failback api.FailbackScope
 	Running  bool // that failback is in progress
 
+	Several bool // it stands for several groups of the gateway Name
+
+	home    string // the gateway
 	machine string // the name of its record in the cluster
 }
 
@@ -60,6 +63,7 @@ func (v *visit) servedGroups() (out []servedGroup) {
 			Since:    m.Live.Since,
 			Planned:  m.Live.Planned,
 			Failback: api.FailbackScope{Machine: m.Name},
+			home:     m.Home.Gateway,
 			machine:  m.Name,
 		}
 
@@ -83,6 +87,8 @@ func (b banners) withServed(groups []servedGroup) banners {
 	if s := b.Situation; s != nil && (s.isIncident() || s.Stage == api.SiteMoved) {
 		b.Served = slices.DeleteFunc(groups, func(g servedGroup) bool { return slices.Contains(s.Machines, g.machine) })
 	}
+
+	b.Served = joinByHome(b.Served)
 	if len(groups) > 0 && b.Summary.Mark == "ok" {
 		b.Summary = stateLabel{}
 	}
@@ -92,13 +98,13 @@ func (b banners) withServed(groups []servedGroup) banners {
 // strandedGroup returns the group of a gateway that a failback's scope names, if another gateway
 // serves its volumes.
 func (v *visit) strandedGroup(scope api.FailbackScope) (api.Group, bool) {
-	run := latestFailback(v.status.Failbacks, scope)
+	run, ofGateway := latestFailback(v.status.Failbacks, scope), v.namesGateway(scope)
 	for _, g := range v.status.Groups {
 		if !servedElsewhere(g) {
 			continue
 		}
 		inRun := run != nil && slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.ID })
-		if inRun || g.Called(scope.Machine) || g.Elsewhere.From == scope.Machine {
+		if inRun || ofGateway || g.Called(scope.Machine) || g.Elsewhere.From == scope.Machine {
 			return g, true
 		}
 	}

@@ -101,3 +101,56 @@ func TestHomeOffersAFailbackWithoutTheServingGateway(t *testing.T) {
 	expectPage(t, site, path+"&lost=1", "Unsent writes are lost.", `value="lost/digest"`, "Fail back without gw2")
 	expectPage(t, newSite(t, &fake{status: st, viewer: Viewer{Role: RoleOperator}}), path+"&lost=1", "!is lost")
 }
+
+// The groups of one home gateway have one banner, and one page for their failback.
+func TestServedGatewayAtANode(t *testing.T) {
+	st := manyGroups(2)
+	st.Role = api.RoleProvider
+	f := &fake{status: st}
+	run := api.FailbackRun{FailbackScope: api.FailbackScope{Machine: "home"}, Stage: api.StageHeld}
+	for i, name := range []string{"a", "b"} {
+		g := &st.Groups[i]
+		g.Name, g.Machine = "home-"+name, "home-"+name
+		g.Gateway = &api.GatewayContact{Name: "gw2", Home: "home/" + name, State: api.GatewayHeard}
+		f.machines.Items = append(f.machines.Items, api.MachineStatus{
+			Name:    g.Name,
+			GroupID: g.ID,
+			Away:    true,
+			Home:    api.MachinePlace{Gateway: "home"},
+			Live:    api.MachinePlace{ServedBy: "gw2"},
+		})
+		run.Machines = append(run.Machines, api.FailbackMachine{
+			Name:    g.Name,
+			GroupID: g.ID,
+			Home:    "home",
+			Served:  true,
+			Aliases: []string{"home/" + name},
+			Detach:  []api.HostSteps{{Volume: name, On: "Linux over NBD", Detach: []string{"umount " + name}}},
+		})
+	}
+
+	const path = "/failback?machine=home"
+	site := newSite(t, f)
+	expectPage(t, site, "/", "Gateway home is failed over", `href="`+path+`"`, "!Group home/")
+	expectPage(t, site, path, "Fail back gateway home", "vm0", "vm1", `data-confirm="home"`, "!the machines")
+
+	f.failbacks = []api.FailbackRun{run}
+	expectPage(t, site, path, "Failback of gateway home", "Linux over NBD: a, b", "umount a", "umount b")
+	expectNoName(t, site, path, "home-a")
+}
+
+// The page at home does not send the user away while the failback needs something there.
+func TestFailbackPageAsksForTheHostsAtHome(t *testing.T) {
+	st := manyGroups(1)
+	st.Role = api.RoleGateway
+	st.Volumes[0].GroupID = st.Groups[0].ID
+	st.Volumes[0].Disconnected = []api.AttachedHost{{Volume: "vm0", Name: "192.0.2.1"}}
+	run := api.FailbackRun{
+		FailbackScope: api.FailbackScope{Machine: st.Node},
+		Stage:         api.StageHeld,
+		Machines:      []api.FailbackMachine{{Name: "home-main", GroupID: st.Groups[0].ID, Home: st.Node, Served: true}},
+	}
+
+	site := newSite(t, &fake{status: st, failbacks: []api.FailbackRun{run}})
+	expectPage(t, site, failbackPath(run.FailbackScope), "Authorize failback", "!Nothing more is needed")
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,14 +19,26 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
+// failbackNames returns the names that select the failback of one group. The model follows only that
+// group, so the name of its gateway counts only if no other volumes have their home there.
+func failbackNames(s *state, at target) []string {
+	for _, g := range s.status[node].Groups {
+		if g.ID != at.ID && len(g.Volumes) > 0 && strings.HasPrefix(g.Title(), at.gateway+"/") {
+			return []string{at.ID}
+		}
+	}
+	return []string{at.ID, at.gateway}
+}
+
 // failBackTo is weir failback at the node, and then at the gateway. With hold it only copies, and
-// cancelFailbacks then leaves a partly overwritten group to the next commands.
-func failBackTo(at target, hold bool) command {
-	line := "failback --yes " + at.Name + option(hold, "--hold")
+// cancelFailbacks then leaves a partly overwritten group to the next commands. name is the
+// group's ID, or the name of its gateway.
+func failBackTo(at target, name string, hold bool) command {
+	line := "failback --yes " + cmp.Or(option(name == at.gateway, name), at.Name) + option(hold, "--hold")
 	c := command{at: at.gateway, line: line, replaces: at.Name, returns: at.ID, decides: true}
 	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 		request := func(d *client.Client, in api.FailbackRequest) (api.FailbackRun, error) {
-			in.Machine = at.ID
+			in.Machine = name
 			return client.Do(ctx, d, calls.RequestFailback, calls.With[api.FailbackRequest]{Body: in})
 		}
 
@@ -119,7 +132,7 @@ func TestOperatorFailsBack(t *testing.T) {
 		return []command{
 			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
 			grantGroup(home+"/mail", other), createGroup(other, "mail"),
-			away, failBackTo(at, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, false),
+			away, failBackTo(at, at.ID, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, at.ID, false),
 		}
 	}
 

@@ -53,7 +53,7 @@ func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
 	s.back.Run("--hold")
 	s.back.Run("--yes")
-	s.back.Run("weir failback web")
+	s.back.Run("weir failback gw1")
 	for block := range 3 {
 		qemuBlock(t, ctx, "read", nbdURI(s.gateway, "web"), block, byte(block+1))
 	}
@@ -128,7 +128,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.back.Run("group restore")
 	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
 	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its machines", "…")
-	s.back.Replace("weir failback web", "weir failback gw1/main") // as the cutover has advised
+	s.back.Replace("weir failback gw1", "weir failback gw1/main") // as the cutover has advised
 	s.comesBack(t, ctx)
 }
 

@@ -59,7 +59,7 @@ func TestGuideRevert(t *testing.T) {
 		"weir: conflict: volume web is attached by … (session 3)",
 		"unmount and detach it there, or shut that host down",
 		"to see the commands that detach it, run at this gateway:",
-		"weir volume attach web")
+		"weir volume attach web --detach")
 
 	_ = host.Close()
 	shows("bad.img", 7)

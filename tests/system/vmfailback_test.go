@@ -113,7 +113,7 @@ func (s *failbackSites) refuseAndCancel(v *tinyVM, stale string) {
 	for _, d := range []*harness.Daemon{s.node, s.home.Daemon} {
 		testenv.Until(t, "the status names the next command", func() bool {
 			out, _ := harness.Run(s.ctx, weirBinary, "status", "--admin", d.Addresses.Admin)
-			return regexp.MustCompile(`(?s)gateway gw1.*weir failback --plan shop`).MatchString(out)
+			return regexp.MustCompile(`(?s)(gateway|run on) gw1.*weir failback --plan shop`).MatchString(out)
 		})
 	}
 

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 
@@ -59,20 +58,11 @@ func (t *Table) Volumes() []Volume {
 	return out
 }
 
-// Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the
-// names of the volumes that it updated. It skips a revision that it has already copied, so that a
-// repeated copy does not undo a later Set. Rules that were never set (revision 0) replace nothing,
-// because an older gateway takes over a group without its rules. After ErrRule, nothing has
-// changed.
-func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
-	changed, cut, err := t.copyRules(group, gateway, volumes)
-	if err != nil {
-		return nil, err
-	}
-	return changed, t.waitForEnd(ctx, cut)
-}
-
-// copyRules is Copy, but returns the disconnected sessions instead of waiting for their end.
+// copyRules stores a gateway's rules for the clones of a group, as durably as Set. It returns the
+// names of the volumes that it updated, and the sessions that it has disconnected. It skips a
+// revision that it has already copied, so that a repeated copy does not undo a later Set. Rules that
+// were never set (revision 0) replace nothing, because an older gateway takes over a group without
+// its rules. After ErrRule, nothing has changed.
 func (t *Table) copyRules(group, gateway ident.UUID, volumes []Volume) (changed []string, cut []uint64, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -29,7 +29,7 @@ func TestCopiesAtANode(t *testing.T) {
 
 	send := func(what string, group, gateway ident.UUID, r Rules, wantErr error, want string) {
 		t.Helper()
-		_, err := node().Copy(t.Context(), group, gateway, []Volume{{ID: volume, Name: "v", Rules: r}})
+		_, _, err := node().copyRules(group, gateway, []Volume{{ID: volume, Name: "v", Rules: r}})
 		if got := node().Rules(key); !errors.Is(err, wantErr) || len(got.Hosts) != 1 || got.Hosts[0].Name != want || got.Sharing {
 			t.Fatalf("%s: %+v, %v; want %s", what, got, err, want)
 		}
@@ -57,7 +57,7 @@ func TestCopiesAtANode(t *testing.T) {
 		many[i].ID = ident.NewUUID()
 	}
 
-	if _, err := node().Copy(t.Context(), group, gateway, many); !errors.Is(err, ErrRule) {
+	if _, _, err := node().copyRules(group, gateway, many); !errors.Is(err, ErrRule) {
 		t.Errorf("too many: %v", err)
 	}
 }
@@ -84,7 +84,7 @@ func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
 
 		var group ident.UUID
 		send := func(volume byte, r Rules) {
-			_, err := table.Copy(t.Context(), group, ident.UUID{1}, []Volume{{
+			_, _, err := table.copyRules(group, ident.UUID{1}, []Volume{{
 				ID:    ident.UUID{volume},
 				Name:  "v",
 				Rules: r,

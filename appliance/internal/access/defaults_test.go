@@ -57,7 +57,7 @@ func TestDefaultsDamageSweep(t *testing.T) {
 				continue
 			}
 			if err == nil {
-				_, err = table.Copy(t.Context(), fixtureGroup, fixtureGateway, []Volume{fixtureVolume})
+				_, _, err = table.copyRules(fixtureGroup, fixtureGateway, []Volume{fixtureVolume})
 			}
 			if err != nil {
 				t.Fatalf("%q: %v", damaged, err)

@@ -41,7 +41,7 @@
 // # Copies
 //
 // A cluster node has its own Table for the clones that it serves, with copies of the gateways'
-// rules. See OpenCopy and Table.Copy. It also keeps the rules and settings of each group for its
+// rules. See OpenCopy and Table.StoreAndCopy. It also keeps the rules and settings of each group for its
 // next gateway; see Table.StoreGroup and Table.Adopt.
 //
 // # Secrets

@@ -41,7 +41,8 @@ func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	return t.storeGroupLocked(group, r)
 }
 
-// StoreAndCopy is StoreGroup and Copy as one step. volumes are those of the request.
+// StoreAndCopy is like StoreGroup, and also applies the rules to this node's clones, as copyRules
+// describes. volumes are those of the request. It returns the names of the updated volumes.
 func (t *Table) StoreAndCopy(ctx context.Context, group, gateway ident.UUID, r *rpc.SetAccessRequest,
 	volumes []Volume) (changed []string, _ error) {
 	changed, cut, err := t.storeAndCopy(group, gateway, r, volumes)
@@ -125,7 +126,7 @@ func (t *Table) storeGroupLocked(group ident.UUID, r *rpc.SetAccessRequest) erro
 	return t.files.Replace(t.groupFile(group), encrypted)
 }
 
-// withRules returns a copy of stored with the rules of a request that has no version. As in Copy,
+// withRules returns a copy of stored with the rules of a request that has no version. As in copyRules,
 // rules that were never set replace nothing.
 func withRules(stored *rpc.SetAccessRequest, volumes []*rpc.VolumeAccess) *rpc.SetAccessRequest {
 	next := proto.CloneOf(stored)
@@ -167,7 +168,7 @@ func (t *Table) readGroup(group ident.UUID) (*rpc.SetAccessRequest, error) {
 }
 
 // LoadGroup returns what StoreGroup has kept. Where that lacks the rules of one of the given
-// volumes, it adds those that Copy has received, because a gateway may have been lost before the
+// volumes, it adds those of the clones, because a gateway may have been lost before the
 // node was upgraded. The error is ErrDamaged if the group's file is.
 func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAccessRequest, error) {
 	stored, err := t.readGroup(group)

@@ -39,7 +39,7 @@ func TestGroupSettingsAtNode(t *testing.T) {
 		}
 	}
 
-	if _, err := reopen().Copy(t.Context(), group, gateway, []Volume{chapVolume(1, "before the upgrade")}); err != nil {
+	if _, _, err := reopen().copyRules(group, gateway, []Volume{chapVolume(1, "before the upgrade")}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -117,21 +118,23 @@ func (t *Table) errAttached(hosts []api.AttachedHost) error {
 		where = "run on " + t.Gateway
 	}
 
-	var steps, printSteps, forget []string
+	var steps, attached, forget []string
 	if slices.ContainsFunc(hosts, connected) {
 		steps = append(steps, "unmount and detach it there, or shut that host down")
 	}
 
 	for _, h := range hosts {
 		if connected(h) {
-			printSteps = append(printSteps, "weir volume attach "+shell.Word(h.Volume))
+			attached = append(attached, h.Volume)
 		} else {
 			forget = append(forget, "weir session forget "+shell.Word(h.Volume))
 		}
 	}
 
-	if len(printSteps) > 0 {
-		steps = append(steps, api.Step("to see the commands that detach it, "+where, slices.Compact(printSteps)...))
+	if len(attached) > 0 {
+		slices.Sort(attached)
+		command := recipe.Command(recipe.Detach, slices.Compact(attached)...)
+		steps = append(steps, api.Step("to see the commands that detach it, "+where, command))
 	}
 
 	if len(forget) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // openKept returns a table whose attached hosts are stored in dir. A second call shows what a start
@@ -103,6 +104,30 @@ func TestForgetAndRelease(t *testing.T) {
 
 	release()
 	mustSit(t, table, nbdAt("10.0.0.1"))
+}
+
+// A confirmation covers neither a host that it has not listed, nor one that has reconnected since.
+func TestForgetListed(t *testing.T) {
+	dir := t.TempDir()
+	table := openKept(t, dir)
+	if _, err := table.Set(t.Context(), web, "web", Rules{Sharing: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"} {
+		mustSit(t, table, nbdAt(host))
+	}
+
+	table = openKept(t, dir)
+	listed := table.Disconnected(web)[:2]
+	mustSit(t, table, nbdAt("10.0.0.2"))
+	if err := table.ForgetListed([]ident.UUID{web}, listed); err != nil {
+		t.Fatal(err)
+	}
+
+	left := openKept(t, dir).Disconnected(web)
+	if len(left) != 2 || left[0].Name != "10.0.0.2" || left[1].Name != "10.0.0.3" {
+		t.Errorf("the record has %v", left)
+	}
 }
 
 func TestProcessEnded(t *testing.T) {

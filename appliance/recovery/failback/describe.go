@@ -141,6 +141,7 @@ func (r *Record) describeMachine(m *Machine, now time.Time, o Observer) api.Fail
 		Served:  m.Served,
 		Aliases: m.Aliases,
 		Hosts:   m.Hosts,
+		NBD:     m.NBD,
 		Lost:    m.Lost,
 	}
 

@@ -89,6 +89,7 @@ type Result struct {
 	Base      string            `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
 	Volumes   map[string]Volume `json:"volumes,omitempty"`   // Prepare: those of that snapshot, by name
 	Hosts     string            `json:"hosts,omitempty"`     // Compare, Round: those that use served volumes
+	NBD       []string          `json:"nbd,omitempty"`       // Compare, Round: the volumes that those hosts use over NBD
 	Adopted   []string          `json:"adopted,omitempty"`   // Compare, Round: the disks of those volumes
 	Unsent    api.UnsentWrites  `json:"unsent,omitzero"`     // Save
 	Running   bool              `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again; Retract: it runs at home
@@ -167,6 +168,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 		m.Protector, m.Base, m.Volumes = u.Result.Protector, u.Result.Base, u.Result.Volumes
 	case Compare, Round:
 		m.Hosts, m.Adopted = clip(u.Result.Hosts), clipFiles(u.Result.Adopted)
+		m.NBD = clipFiles(u.Result.NBD)
 	case Save:
 		unsent := u.Result.Unsent
 		m.Unsent = api.UnsentWrites{

@@ -26,6 +26,15 @@ type stranded struct {
 
 func (g stranded) id() string { return g.Path.ID().String() }
 
+// aliases returns the names of the group, and then those of the volumes with which it returns.
+func (g stranded) aliases() []string {
+	names := []string{g.id(), g.Name, g.Proc.CertName + "/" + g.Name, describe.GroupName(g.seen)}
+	for _, v := range g.seen.GetVolumes() {
+		names = append(names, v.GetName())
+	}
+	return names
+}
+
 // takeFromLost serves a request with Lost. It returns once this gateway takes the groups back by
 // itself, as in weir migrate failback. The standby disks are left as they are, because they may
 // hold the lost gateway's unsent writes.
@@ -68,6 +77,7 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 			Home:    s.c.Proc.CertName,
 			Served:  true,
 			Lost:    true,
+			Aliases: g.aliases(),
 		})
 	}
 

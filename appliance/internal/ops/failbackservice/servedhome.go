@@ -156,11 +156,6 @@ func volumeEffects(g *group.Group, h replicate.Head) string {
 	return strings.Join(append(effects, "Unsent writes are first saved in "+restoregroup.UnsentDir(g.Proc)+"."), " ")
 }
 
-// hostsOf names the hosts that have not logged out of a group's volumes.
-func hostsOf(g *group.Group) string {
-	return api.DescribeHosts(g.Hosts())
-}
-
 func (s homeVolumes) Save(ctx context.Context, p failback.Permit, snapshot string, _ func(api.Progress)) (api.UnsentWrites, error) {
 	if s.Groups.Named(p.Machine) == nil {
 		if _, err := s.Gateway.CreateGroup(ctx, api.GroupCreate{Name: p.Machine}); err != nil {

@@ -3,6 +3,7 @@ package failbackservice
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -40,7 +41,15 @@ func (s standbyVolumes) describe(groupID string, result *failback.Result) {
 	if err != nil {
 		return
 	}
-	result.Hosts = hostsOf(g)
+
+	hosts := g.Hosts()
+	result.Hosts = api.DescribeHosts(hosts)
+	for _, h := range hosts {
+		if h.Protocol == api.ProtocolNBD && !slices.Contains(result.NBD, h.Volume) {
+			result.NBD = append(result.NBD, h.Volume)
+		}
+	}
+
 	for _, v := range g.Path.Volumes() {
 		if v.Image() != "" {
 			result.Adopted = append(result.Adopted, v.Image())

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -295,10 +296,32 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 		notes = append(notes, run.Action)
 	}
 
+	showDetachSteps(p, run)
 	for _, note := range notes {
 		if note != "" {
 			p.Line("")
 			render.Advice(p, "", note)
 		}
 	}
+}
+
+// showDetachSteps prints the recipe with which hosts detach the volumes at the standby site.
+func showDetachSteps(p *output.Printer, run api.FailbackRun) {
+	volumes := recipe.OfFailback(run)
+	if len(volumes) == 0 {
+		return
+	}
+
+	p.Line("")
+	p.Line("When the downtime may begin, stop the applications, and run these steps on the host.")
+	render.Recipes(p, recipe.Usual(recipe.Detach, volumes))
+
+	var names []string
+	for _, v := range volumes {
+		names = append(names, v.Name)
+	}
+
+	i := slices.IndexFunc(run.Machines, func(m api.FailbackMachine) bool { return len(m.Detach) > 0 })
+	render.Advice(p, "", api.Step("for another kind of host, add --for to this command, run on "+run.Machines[i].ServedBy(),
+		recipe.Command(recipe.Detach, names...)))
 }
