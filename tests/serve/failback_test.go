@@ -1,14 +1,6 @@
 package serve
 
-import (
-	"os/exec"
-	"slices"
-	"syscall"
-	"testing"
-
-	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/tests/testenv"
-)
+import "testing"
 
 // A plan goes to the standby site and back twice. The second failover is to an earlier point.
 //
@@ -55,16 +47,7 @@ func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
 	s := newSites(t)
 	s.joinSite()
 	s.serve("--force")
-	host := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", "-c", "write 2M 4k", "-c", "sleep 300000", s.uri(s.gw2, "ds"))
-	s.must(host.Start())
-	t.Cleanup(func() { _ = host.Wait() })
-
-	testenv.Until(t, "the host has written", func() bool {
-		sessions, _ := s.gw2.Client.Sessions(t.Context())
-		return slices.ContainsFunc(sessions, func(x api.Session) bool { return x.WrittenBytes > 0 })
-	})
-
-	s.must(host.Process.Signal(syscall.SIGSTOP))
+	s.attachHangingHost(s.gw2, "ds")
 	s.must(s.gw2.Kill())
 	s.gw2 = s.start(s.gw2.Spec)
 	s.shows(s.gw1, "status", "read-only") // an idle gateway learns of a forced failover at its next check

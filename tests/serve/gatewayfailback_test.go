@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -14,22 +15,18 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// attachHost starts a host that writes behind the first MiB of a volume, and stays connected. The
-// returned function ends it without a logout.
-func (s *sites) attachHost(d *harness.Daemon, volume string) (kill func()) {
+// attachHangingHost starts a host that writes behind the first MiB of a volume, and then hangs. It neither
+// logs out nor reconnects.
+func (s *sites) attachHangingHost(d *harness.Daemon, volume string) {
 	host := exec.CommandContext(s.Context(), "qemu-io", "-f", "raw", "-c", "write 2M 4k", "-c", "sleep 300000", s.uri(d, volume))
 	s.must(host.Start())
-	kill = func() {
-		_ = host.Process.Kill()
-		_ = host.Wait()
-	}
-	s.Cleanup(kill)
+	s.Cleanup(func() { _ = host.Wait() })
 
 	testenv.Until(s.T, "the host has written", func() bool {
 		sessions, _ := d.Client.Sessions(s.Context())
 		return slices.ContainsFunc(sessions, func(x api.Session) bool { return x.Volume == volume && x.WrittenBytes > 0 })
 	})
-	return kill
+	s.must(host.Process.Signal(syscall.SIGSTOP))
 }
 
 // Three volumes in two groups return with one command at each site. The first failback is canceled,
@@ -50,10 +47,9 @@ func TestGatewayFailsBack(t *testing.T) {
 
 	s.weir(s.gw1, "volume access set ds --host 127.0.0.1 --host 192.0.2.7")
 	s.refused(s.p1, "failback gw1", "gateway gw1 has no volumes at the standby site")
-	killHost := s.attachHost(s.gw1, "web")
+	s.attachHangingHost(s.gw1, "web")
 	s.weir(s.gw1, "wait web")
 	s.must(s.gw1.Kill())
-	killHost()
 	s.weir(s.p1, "failover gw1 --serve --force")
 
 	volumes := []string{"ds", "web", "db"}
@@ -95,10 +91,6 @@ func TestGatewayFailsBack(t *testing.T) {
 	want := map[string][]byte{}
 	for _, name := range volumes {
 		want[name] = s.contentOf(s.gw2, name)
-	}
-
-	for _, name := range volumes { // a kill may precede the record of a logout
-		_, _ = s.try(s.gw2, "session forget "+name)
 	}
 
 	out := s.weir(s.p1, "failback gw1")

@@ -82,7 +82,7 @@ func TestNoOrderAfterReclaim(t *testing.T) {
 		held.Hold = true
 		s.begin("first", held)
 		s.authorize("gw1", "gw2")
-		s.expectWaiting(api.StageHeld, "node p1")
+		s.expectWaiting(api.StageHeld, "run on p1")
 
 		p, _ := s.gateways["gw1"].Permits.Load("db")
 		s.gateways["gw1"].Reclaim(t.Context(), p, func(context.Context) error {
