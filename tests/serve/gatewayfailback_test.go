@@ -72,7 +72,7 @@ func TestGatewayFailsBack(t *testing.T) {
 	s.has(s.weir(s.gw1, "failback gw1 --dry-run"), "without a logout) at volume web")
 	s.has(s.weir(s.gw1, "failback gw1 --yes"), "Failback of gateway gw1: held")
 	s.has(s.weir(s.gw1, "failback gw1 --cancel"), "canceled", "weir failback gw1 --undo")
-	s.has(s.weir(s.gw1, "failback gw1 --undo --yes"), "group main stays read-only", "group shop stays read-only")
+	s.has(s.weir(s.gw1, "failback gw1 --undo --yes"), "Group main gets", "Group shop gets", "weir failback gw1 --lost")
 
 	s.weir(s.p1, "failback gw1 --hold")
 	s.weir(s.gw1, "failback gw1 --yes")

@@ -190,6 +190,9 @@ func (w *wording) failingBack(r api.FailbackRun) {
 		}
 	case r.Stage == api.StageHeld:
 		w.Text, w.Step, w.Label, w.Command = sentence(name+" is ready to restart the machines at home"), api.StepFailBack, "Finish the failback", r.Command()
+		if r.OnlyVolumes() {
+			w.Text = sentence(name + " is ready to move the volumes home")
+		}
 		w.atNode(r.Node)
 	default:
 		w.Text = sentence(name + " is " + r.Text())

@@ -114,6 +114,7 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 	}
 
 	var failedOver []stranded
+	var anyNamed bool
 	for _, g := range s.c.Groups.Serving() {
 		seen := cluster.GroupByID(st, g.Path.ID().String())
 		if seen == nil {
@@ -131,6 +132,7 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 			continue
 		}
 
+		anyNamed = anyNamed || named
 		_, hosts := splitHosts(g)
 		if named || inRun {
 			found = append(found, stranded{g, seen, hosts})
@@ -139,8 +141,8 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 		}
 	}
 
-	if len(found) == 0 && scope.Machine == s.c.Proc.CertName {
-		found = failedOver
+	if !anyNamed && scope.Machine == s.c.Proc.CertName {
+		found = append(found, failedOver...)
 	}
 
 	if len(found) == 0 {

@@ -101,6 +101,10 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 		run.Notes = append(run.Notes, s.reclaimerOf(p).nextAfterReclaim(ctx, p, online))
 	}
 
+	if online && run.OfGateway() {
+		run.Notes = []string{readOnlyAdvice("the volumes stay", run.Command())}
+	}
+
 	run.Stage, run.Ended, run.Effects = api.StageCanceled, time.Now().UTC(), nil
 	return run, nil
 }

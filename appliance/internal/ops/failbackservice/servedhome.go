@@ -345,10 +345,16 @@ func (s homeVolumes) reclaim(ctx context.Context, p failback.Permit, kind string
 func (homeVolumes) nextAfterReclaim(_ context.Context, p failback.Permit, online bool) string {
 	if online {
 		p.Plan = "" // --lost needs the name of the group
-		command := p.Scope().Command()
-		return api.Steps(api.Step("group "+p.Machine+" stays read-only on this gateway; to bring it home, run on a provider node and then here", command),
-			api.Step("if the gateway that served it is lost, run here instead", command+" --lost"))
+		return readOnlyAdvice("group "+p.Machine+" stays", p.Scope().Command())
 	}
 	return api.Step("make sure that no host uses group "+p.Machine+" at the standby site, and make it writable here",
 		"weir group takeover "+shell.Word(p.Machine))
+}
+
+// readOnlyAdvice says how volumes return after a reclaim. subject includes its verb, and command is
+// that of their failback.
+func readOnlyAdvice(subject, command string) string {
+	return api.Steps(
+		api.Step(subject+" read-only on this gateway; to fail back later, run on a provider node and then here", command),
+		api.Step("if the serving gateway is lost, run here instead", command+" --lost"))
 }
