@@ -36,12 +36,12 @@
 // table therefore records each host from its login until its logout, durably. Table.Guard refuses
 // to replace a volume's content while the record has a host. A client that has only read may also
 // just close its connection. Otherwise a host leaves the record only if its process on this
-// computer has ended, or through Table.Forget.
+// computer has ended, or through Table.Forget or Table.ForgetListed.
 //
 // # Copies
 //
 // A cluster node has its own Table for the clones that it serves, with copies of the gateways'
-// rules. See OpenCopy and Table.Copy. It also keeps the rules and settings of each group for its
+// rules. See OpenCopy and Table.StoreAndCopy. It also keeps the rules and settings of each group for its
 // next gateway; see Table.StoreGroup and Table.Adopt.
 //
 // # Secrets

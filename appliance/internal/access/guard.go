@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -34,13 +35,13 @@ func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (r
 			return func() { t.endGuard(g) }, nil
 		}
 		if !slices.ContainsFunc(hosts, connected) {
-			return nil, errAttached(hosts)
+			return nil, t.errAttached(hosts)
 		}
 
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, errAttached(hosts)
+			return nil, t.errAttached(hosts)
 		}
 	}
 }
@@ -75,7 +76,7 @@ func (t *Table) busyLocked(volume ident.UUID) string {
 // of Hosts is empty.
 func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
 	if hosts := t.Hosts(volumes...); len(hosts) > 0 {
-		return errAttached(hosts)
+		return t.errAttached(hosts)
 	}
 	return nil
 }
@@ -111,27 +112,34 @@ func (t *Table) hostsLocked(volumes []ident.UUID) (hosts []api.AttachedHost) {
 
 func connected(h api.AttachedHost) bool { return h.Session != "" }
 
-func errAttached(hosts []api.AttachedHost) error {
-	var steps, printSteps, forget []string
+func (t *Table) errAttached(hosts []api.AttachedHost) error {
+	where := "run at this gateway"
+	if t.Gateway != "" {
+		where = "run on " + t.Gateway
+	}
+
+	var steps, attached, forget []string
 	if slices.ContainsFunc(hosts, connected) {
 		steps = append(steps, "unmount and detach it there, or shut that host down")
 	}
 
 	for _, h := range hosts {
 		if connected(h) {
-			printSteps = append(printSteps, "weir volume attach "+shell.Word(h.Volume))
+			attached = append(attached, h.Volume)
 		} else {
 			forget = append(forget, "weir session forget "+shell.Word(h.Volume))
 		}
 	}
 
-	if len(printSteps) > 0 {
-		steps = append(steps, api.Step("to see the commands that detach it, run at this gateway", slices.Compact(printSteps)...))
+	if len(attached) > 0 {
+		slices.Sort(attached)
+		command := recipe.Command(recipe.Detach, slices.Compact(attached)...)
+		steps = append(steps, api.Step("to see the commands that detach it, "+where, command))
 	}
 
 	if len(forget) > 0 {
 		steps = append(steps, api.Step("a disconnected host can reconnect by itself, and would damage the new content with its cached data. "+
-			"Once it is off, has been restarted, or has unmounted the volume, run at this gateway", slices.Compact(forget)...))
+			"Once it is off, has been restarted, or has unmounted the volume, "+where, slices.Compact(forget)...))
 	}
 
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, api.DescribeHosts(hosts)), "%s", api.Steps(steps...))

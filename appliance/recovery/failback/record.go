@@ -89,6 +89,7 @@ type Result struct {
 	Base      string            `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
 	Volumes   map[string]Volume `json:"volumes,omitempty"`   // Prepare: those of that snapshot, by name
 	Hosts     string            `json:"hosts,omitempty"`     // Compare, Round: those that use served volumes
+	NBD       []string          `json:"nbd,omitempty"`       // Compare, Round: the volumes that those hosts use over NBD
 	Adopted   []string          `json:"adopted,omitempty"`   // Compare, Round: the disks of those volumes
 	Unsent    api.UnsentWrites  `json:"unsent,omitzero"`     // Save
 	Running   bool              `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again; Retract: it runs at home
@@ -167,6 +168,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 		m.Protector, m.Base, m.Volumes = u.Result.Protector, u.Result.Base, u.Result.Volumes
 	case Compare, Round:
 		m.Hosts, m.Adopted = clip(u.Result.Hosts), clipFiles(u.Result.Adopted)
+		m.NBD = clipFiles(u.Result.NBD)
 	case Save:
 		unsent := u.Result.Unsent
 		m.Unsent = api.UnsentWrites{
@@ -226,7 +228,11 @@ func (r *Record) advance(now time.Time) {
 	case r.Stopping.IsZero():
 		r.beginStopping(now)
 	case now.Sub(r.latest(CatchUp, Stop, Seal, Finish)) > patience && now.Sub(r.Advanced) > patience:
-		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while the machines were being shut down; %s", patience.Minutes(), r.unfinished(now)))
+		doing := "the machines were being shut down"
+		if r.names().OnlyVolumes() {
+			doing = "the volumes were being handed over"
+		}
+		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while %s; %s", patience.Minutes(), doing, r.unfinished(now)))
 	}
 }
 
@@ -267,7 +273,7 @@ func (r *Record) requestCancel(by Caller, now time.Time) error {
 		r.retreat(now)
 	case r.retreatReason() != "":
 	case !r.Switched.IsZero():
-		return api.WithAdvice(fmt.Errorf("%w: the failback of %s cannot be canceled, because its machines have been switched to their home hosts", api.ErrConflict, r.Title()),
+		return api.WithAdvice(fmt.Errorf("%w: the failback of %s cannot be canceled, because it has already switched to the home site", api.ErrConflict, r.Title()),
 			api.Step("to see its progress", r.Command()+" --status"))
 	default:
 		r.cancel("an operator canceled it at " + by.String())

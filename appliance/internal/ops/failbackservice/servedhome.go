@@ -71,8 +71,10 @@ func (s homeVolumes) propose(ctx context.Context, o failback.Order) (proposal, e
 	}
 
 	p.Effect = volumeEffects(g, h)
-	if hosts := hostsOf(g); hosts != "" {
-		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + hosts + "."
+	connected, disconnected := splitHosts(g)
+	p.Hosts = disconnected
+	if len(connected) > 0 {
+		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + api.DescribeHosts(connected) + "."
 	}
 	return p, nil
 }
@@ -152,11 +154,6 @@ func volumeEffects(g *group.Group, h replicate.Head) string {
 	}
 
 	return strings.Join(append(effects, "Unsent writes are first saved in "+restoregroup.UnsentDir(g.Proc)+"."), " ")
-}
-
-// hostsOf names the hosts that have not logged out of a group's volumes.
-func hostsOf(g *group.Group) string {
-	return api.DescribeHosts(g.Hosts())
 }
 
 func (s homeVolumes) Save(ctx context.Context, p failback.Permit, snapshot string, _ func(api.Progress)) (api.UnsentWrites, error) {
@@ -347,10 +344,17 @@ func (s homeVolumes) reclaim(ctx context.Context, p failback.Permit, kind string
 
 func (homeVolumes) nextAfterReclaim(_ context.Context, p failback.Permit, online bool) string {
 	if online {
-		command := api.FailbackScope{Machine: cmp.Or(p.Name, p.Machine)}.Command()
-		return api.Steps(api.Step("group "+p.Machine+" stays read-only on this gateway; to bring it home, run at a provider node and then here", command),
-			api.Step("if the gateway that served it is lost, run here instead", command+" --lost"))
+		p.Plan = "" // --lost needs the name of the group
+		return readOnlyAdvice("group "+p.Machine+" stays", p.Scope().Command())
 	}
 	return api.Step("make sure that no host uses group "+p.Machine+" at the standby site, and make it writable here",
 		"weir group takeover "+shell.Word(p.Machine))
+}
+
+// readOnlyAdvice says how volumes return after a reclaim. subject includes its verb, and command is
+// that of their failback.
+func readOnlyAdvice(subject, command string) string {
+	return api.Steps(
+		api.Step(subject+" read-only on this gateway; to fail back later, run on a provider node and then here", command),
+		api.Step("if the serving gateway is lost, run here instead", command+" --lost"))
 }
