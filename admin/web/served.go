@@ -7,19 +7,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// homeName returns the title of a group that is served at the standby site, given the name that it
-// or its record has there. It returns any other name unchanged.
-func homeName(groups []api.Group, name string) string {
-	for i := range groups {
-		g := &groups[i]
-		served := g.ServedFor != "" || g.Home() != ""
-		if served && name != "" && (name == g.FullName() || name == g.Machine) {
-			return g.Title()
-		}
-	}
-	return name
-}
-
 // volumesOf returns the names of a group's volumes.
 func (v *visit) volumesOf(groupID string) []string {
 	g, _ := v.status.Group(groupID) // an unknown group has none
@@ -36,6 +23,9 @@ type servedGroup struct {
 	Failback api.FailbackScope
 	Running  bool // that failback is in progress
 
+	Several bool // it stands for several groups of the gateway Name
+
+	home    string // the gateway
 	machine string // the name of its record in the cluster
 }
 
@@ -60,6 +50,7 @@ func (v *visit) servedGroups() (out []servedGroup) {
 			Since:    m.Live.Since,
 			Planned:  m.Live.Planned,
 			Failback: api.FailbackScope{Machine: m.Name},
+			home:     m.Home.Gateway,
 			machine:  m.Name,
 		}
 
@@ -83,6 +74,8 @@ func (b banners) withServed(groups []servedGroup) banners {
 	if s := b.Situation; s != nil && (s.isIncident() || s.Stage == api.SiteMoved) {
 		b.Served = slices.DeleteFunc(groups, func(g servedGroup) bool { return slices.Contains(s.Machines, g.machine) })
 	}
+
+	b.Served = joinByHome(b.Served)
 	if len(groups) > 0 && b.Summary.Mark == "ok" {
 		b.Summary = stateLabel{}
 	}
@@ -92,13 +85,13 @@ func (b banners) withServed(groups []servedGroup) banners {
 // strandedGroup returns the group of a gateway that a failback's scope names, if another gateway
 // serves its volumes.
 func (v *visit) strandedGroup(scope api.FailbackScope) (api.Group, bool) {
-	run := latestFailback(v.status.Failbacks, scope)
+	run, ofGateway := latestFailback(v.status.Failbacks, scope), v.namesGateway(scope)
 	for _, g := range v.status.Groups {
 		if !servedElsewhere(g) {
 			continue
 		}
 		inRun := run != nil && slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.ID })
-		if inRun || g.Called(scope.Machine) || g.Elsewhere.From == scope.Machine {
+		if inRun || ofGateway || g.Called(scope.Machine) || g.Elsewhere.From == scope.Machine {
 			return g, true
 		}
 	}

@@ -101,18 +101,22 @@ func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
 }
 
 // Disks converts disk statuses. A disk is marked as behind if it is not at its group's newest
-// point.
+// point. Only the time of that point is known.
 func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
-	heads := make(map[string]api.Point)
+	groups := make(map[string]*rpc.GroupStatus)
 	for _, g := range st.GetGroups() {
-		heads[string(g.GetGroup())] = RPCPoint(g.GetHead())
+		groups[string(g.GetGroup())] = g
 	}
 
 	out := make([]api.Disk, 0, len(disks))
 	for _, d := range disks {
 		disk := Disk(d)
-		head := heads[string(d.GetDisk().GetGroup())]
+		g := groups[string(d.GetDisk().GetGroup())]
+		head := RPCPoint(g.GetHead())
 		disk.Behind = head != api.Point{} && head != disk.Point
+		if head != (api.Point{}) && !disk.Behind {
+			disk.Point.Time = Time(g.GetHeadTime())
+		}
 		out = append(out, disk)
 	}
 
@@ -170,6 +174,13 @@ func FailedOver(g *rpc.GroupStatus) bool {
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 
+// HandedOver reports whether a group was handed over, and no gateway has taken it since.
+func HandedOver(g *rpc.GroupStatus) bool {
+	head, headErr := rpc.ToPoint(g.GetHead())
+	holder, holderErr := rpc.ToUUID(g.GetGateway())
+	return headErr == nil && holderErr == nil && chain.HandedOver(head, holder)
+}
+
 // DescribeRelocation returns what a provider knows about a group that was cut over or failed over.
 // It returns nil while a gateway holds the group.
 func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
@@ -182,6 +193,8 @@ func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 // Relocation is like DescribeRelocation for a group that is known to have left its home.
 func Relocation(g *rpc.GroupStatus) *api.Elsewhere {
 	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g) || Adopted(g)}
+	e.Node = g.GetMachine().GetLive().GetNode()
+	e.Handover = HandedOver(g)
 	if Served(g) {
 		e.From = HomeName(g)
 	}

@@ -122,6 +122,7 @@ await scenario(async () => {
   await step("revert to a point", page, async () => {
     await page.getByRole("link", { name: "Restore" }).click();
     await page.getByText("Revert vm1").click();
+    if (await page.getByLabel("in spite of this warning").isVisible()) throw new Error("a warning is confirmed before it is given");
     await page.getByLabel("Type revert to confirm").fill("revert");
     await page.getByRole("button", { name: "Revert the volume" }).click();
     await sees(page, ".outcome", "Reverted.");
@@ -139,8 +140,6 @@ await scenario(async () => {
     await page.getByRole("button", { name: "Cancel migration" }).click();
     await page.getByRole("button", { name: "Start migration" }).click();
     await sees(page, "#hint", "The destination is in sync");
-    await page.getByRole("button", { name: "Create test snapshot" }).click();
-    await sees(page, ".outcome", "is created");
     await accessible(page, "migration-following");
   });
 
@@ -151,17 +150,14 @@ await scenario(async () => {
     await sees(page, "#steps", "done in");
     await sees(page, "#where", "Moved");
     await sees(page, "#act", "weir migrate domain");
-    await page.locator("#after-move summary").click();
-    await sees(page, "#act", "Nothing protects the machines there");
-    await sees(page, "#c-protect", "destination.raw");
-    await sees(page, "#c-back", "weir failback");
+    await sees(page, "#act", "The group has moved, and nothing protects its volumes");
+    await sees(page, "#after-move", "weir group takeover main");
     await accessible(page, "migration-done");
   });
 
-  await step("after the move, the overview says that nothing protects the machine", page, async () => {
+  await step("after the move, the overview says that nothing protects the volumes", page, async () => {
     await page.getByRole("link", { name: "Overview" }).click();
-    await sees(page, "#health", "nothing protects its machines");
-    await sees(page, ".word", "Moved");
+    await sees(page, ".word", "Moved: nothing protects its volumes");
     await accessible(page, "overview-moved");
   });
 });
