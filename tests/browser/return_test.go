@@ -41,8 +41,11 @@ func TestVolumesLeaveAndReturn(t *testing.T) {
 	}
 
 	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw1": gw1, "gw2": gw2})
-	advice.Alternative("weir failover gw1/", "a button also serves a volume, and a cutover can be undone instead")
-	advice.Alternative("weir group takeover", "it undoes a cutover")
+	advice.Alternative("weir failover gw1/* --serve", "a button also serves a volume, and a cutover can be undone instead")
+	advice.Alternative("weir group takeover *", "it undoes a cutover")
+	advice.Alternative("weir failback gw1", "a button authorizes the failback")
+	advice.Template("weir disk add db raw /path/to/db.img")
+	advice.Omit("weir disk add db *", "the scenario does without the disk; TestTwoSites adds one")
 
 	facts := map[string]any{
 		"base":      "http://" + p1.Addresses.Admin,

@@ -23,10 +23,10 @@ type Advice struct {
 	typed      []string // the lines that the user types into the next command
 }
 
-// exception permits a test to leave out the steps whose commands begin with prefix.
+// exception permits a test to leave out the steps whose commands match a pattern.
 type exception struct {
-	prefix, reason string
-	runsOnce       bool // the test must follow at least one of those steps
+	pattern, reason string
+	runsOnce        bool // the test must follow at least one of those steps
 }
 
 // NewAdvice returns an Advice that reports its faults when the test ends.
@@ -115,16 +115,16 @@ func (a *Advice) Follow(words string) string {
 	return ""
 }
 
-// Alternative lets the test leave out steps whose commands begin with prefix, if it follows at
-// least one of them.
-func (a *Advice) Alternative(prefix, reason string) {
-	a.exceptions = append(a.exceptions, exception{prefix: prefix, reason: reason, runsOnce: true})
+// Alternative lets the test leave out steps whose commands match a pattern, if it follows at
+// least one of them. In the pattern, "*" stands for any text.
+func (a *Advice) Alternative(pattern, reason string) {
+	a.exceptions = append(a.exceptions, exception{pattern: pattern, reason: reason, runsOnce: true})
 }
 
-// Omit lets the test leave out all steps whose commands begin with prefix. The reason says why the
+// Omit lets the test leave out all steps whose commands match a pattern. The reason says why the
 // test can never run them.
-func (a *Advice) Omit(prefix, reason string) {
-	a.exceptions = append(a.exceptions, exception{prefix: prefix, reason: reason})
+func (a *Advice) Omit(pattern, reason string) {
+	a.exceptions = append(a.exceptions, exception{pattern: pattern, reason: reason})
 }
 
 // Template permits the placeholders of a command, because only the user knows their values.
@@ -146,9 +146,9 @@ func (a *Advice) faults() (faults []string) {
 		isFollowed := func(s *step) bool { return e.covers(s) && s.followed }
 		switch {
 		case !slices.ContainsFunc(a.steps, e.covers):
-			faults = append(faults, fmt.Sprintf("nothing prints the exception %q (%s)", e.prefix, e.reason))
+			faults = append(faults, fmt.Sprintf("nothing prints the exception %q (%s)", e.pattern, e.reason))
 		case e.runsOnce && !slices.ContainsFunc(a.steps, isFollowed):
-			faults = append(faults, fmt.Sprintf("the alternative %q (%s) was never run", e.prefix, e.reason))
+			faults = append(faults, fmt.Sprintf("the alternative %q (%s) was never run", e.pattern, e.reason))
 		}
 	}
 
@@ -170,4 +170,7 @@ func (a *Advice) faultOf(s *step) string {
 	return ""
 }
 
-func (e exception) covers(s *step) bool { return strings.HasPrefix(s.command, e.prefix) }
+func (e exception) covers(s *step) bool {
+	expression := strings.ReplaceAll(regexp.QuoteMeta(e.pattern), `\*`, ".*")
+	return regexp.MustCompile("^" + expression + "$").MatchString(s.command)
+}

@@ -23,13 +23,15 @@ func TestAdviceFindsFaults(t *testing.T) {
 		{"failed", "run:\n  weir fail\n", typeOn("p1", "weir fail"), "was not run on p1"},
 		{"second command", "run on gw1:\n weir a\n weir b\n", typeOn("gw1", "weir a"), `"weir b"`},
 		{"described", "Run this line on each source host before 14:00:\n weir a\n", typeOn("gw1", "weir a"), ""},
-		{"unknown computer", "run on a node:\n  weir a\n", omit("weir a"), "unknown computer"},
-		{"data", "run:\n  weir a --data /x\n", omit("weir a"), "has --data"},
-		{"placeholder", "run:\n  weir a --disk web=PATH\n", omit("weir a"), "has a placeholder"},
+		{"unknown computer", "run on a node:\n  weir a\n", omit("weir a*"), "unknown computer"},
+		{"data", "run:\n  weir a --data /x\n", omit("weir a*"), "has --data"},
+		{"placeholder", "run:\n  weir a --disk web=PATH\n", omit("weir a*"), "has a placeholder"},
+		{"invented path", "run:\n  weir a /path/to/x\n", omit("weir a*"), "has a placeholder"},
 		{"in a sentence", "to go back, run weir group takeover\n", nil, "line of its own"},
-		{"omitted", undo, omit("weir group takeover"), ""},
-		{"outdated exception", "", omit("weir a"), "nothing prints"},
-		{"untried alternative", undo, func(a *Advice) { a.Alternative("weir group", "undo") }, "never run"},
+		{"after a function", "f() {\n weir a\n}\nrun:\n weir b\n", nil, `"weir b"`},
+		{"omitted", undo, omit("weir group takeover *"), ""},
+		{"outdated exception", "", omit("weir a*"), "nothing prints"},
+		{"untried alternative", undo, func(a *Advice) { a.Alternative("weir *", "undo") }, "never run"},
 		{"template", "run:\n  " + create, func(a *Advice) {
 			a.Template(create)
 			typeOn("p1", "weir volume create web 1G")(a)
@@ -64,6 +66,6 @@ func typeOn(computer, command string) func(*Advice) {
 	return func(a *Advice) { _, _, _ = a.shells[computer](command) }
 }
 
-func omit(prefix string) func(*Advice) {
-	return func(a *Advice) { a.Omit(prefix, "a reason") }
+func omit(pattern string) func(*Advice) {
+	return func(a *Advice) { a.Omit(pattern, "a reason") }
 }

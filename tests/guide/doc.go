@@ -18,8 +18,8 @@
 // # Printed advice
 //
 // [Advice] reads everything that the computers of a test print. Each line that begins with "weir "
-// is a step. It is for the computer that the preceding line names with "run on NAME", and otherwise
-// for the one that has printed it. The test fails:
+// is a step, except in a shell function. It is for the computer that the preceding line names with
+// "run on NAME", and otherwise for the one that has printed it. The test fails:
 //   - if it does not run a step afterwards, unchanged and on that computer, unless it lists the
 //     step with [Advice.Alternative] or [Advice.Omit];
 //   - if a step has --data, names an unknown computer, or has a placeholder that [Advice.Template]

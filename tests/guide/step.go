@@ -16,17 +16,23 @@ type step struct {
 }
 
 var (
-	namedComputer     = regexp.MustCompile(`(?i)\brun (?:this |this line )?on (.+?)(?: before |[,;:]|\.(?: |$)|$)`)
+	namedComputer     = regexp.MustCompile(`(?i)\brun (?:this |this line )?on (?:gateway |node )?(.+?)(?: before |[,;:]|\.(?: |$)|$)`)
 	commandInSentence = regexp.MustCompile(`(?i)(?:\b(?:run|with|use|see|try)|:) +weir [a-z]`)
-	placeholder       = regexp.MustCompile(`(^|[ =@/:])[A-Z][A-Z_]+($|[ =@/:])`)
+	placeholder       = regexp.MustCompile(`(^|[ =@/:])[A-Z][A-Z_]+($|[ =@/:])|/path/to/`)
 )
 
-// stepsIn returns the steps in a computer's output, and the sentences that hide a command.
+// stepsIn returns the steps in a computer's output, and the sentences that hide a command. The
+// body of a shell function belongs to a script for a host, and has no steps.
 func stepsIn(computer, output string) (steps []*step, hidden []string) {
 	var sentence string
+	var inFunction bool
 	for line := range strings.Lines(output) {
 		line = strings.TrimSpace(line)
 		switch {
+		case inFunction:
+			inFunction = line != "}"
+		case strings.HasSuffix(line, "() {"):
+			inFunction = true
 		case strings.HasPrefix(line, "weir "):
 			steps = append(steps, &step{printedOn: computer, sentence: sentence, command: line})
 		case commandInSentence.MatchString(line):

@@ -68,6 +68,7 @@ func TestTwoSites(t *testing.T) {
 		s.migrate()
 		s.returnFromMigration()
 		s.undoCutover()
+		s.releaseDisks()
 	})
 }
 
@@ -97,8 +98,18 @@ func (s *twoSites) start() {
 	s.addComputer(s.source, "each source host")
 	s.addComputer(s.host, "the host")
 	s.advice.Template("weir volume create NAME SIZE --protect")
-	s.advice.Alternative("weir group takeover", "it undoes a cutover, which undoCutover does")
-	s.advice.Alternative("weir failover gw1/", "it serves the volumes of a cutover, unless that is undone")
+	s.listAlternatives()
+}
+
+// listAlternatives names the steps that exclude the usual way. undoCutover and releaseDisks run
+// them.
+func (s *twoSites) listAlternatives() {
+	s.advice.Alternative("weir group takeover *", "it undoes a cutover or a failover")
+	s.advice.Alternative("weir failover gw1* --serve", "the disks can also stay unserved")
+	s.advice.Alternative("weir migrate close *", "it leaves moved data unprotected")
+	s.advice.Alternative("weir group standby none *", "it leaves a group without standby disks")
+	s.advice.Alternative("weir failover gw1", "it releases the disks without serving them")
+	s.advice.Alternative("weir cluster revoke gw1", "it retires the gateway")
 }
 
 // addComputer lets the advice see everything that the page or the test runs on a computer.
@@ -207,7 +218,7 @@ func (s *twoSites) adoptDisk() {
 func (s *twoSites) writeArchive(address string, mib int) {
 	s.t.Helper()
 	gateway := map[string]*host{gatewayAddress: s.source, standbyAddress: s.standby}[address]
-	target := targetName.FindString(gateway.run("weir volume show archive"))
+	target := targetName.FindString(gateway.run("weir volume attach archive"))
 	uri := fmt.Sprintf("iscsi://archive%%%s@%s/%s/0", s.secrets["archive"], address, target)
 
 	write := fmt.Sprintf("write -P %[1]d %[1]dM 1M", mib)
@@ -273,12 +284,10 @@ func (s *twoSites) expectGrown() {
 func (s *twoSites) failOver() {
 	sentWeb, sentDB := s.awaitWrites()
 	s.source.run("weir wait web")
-	s.onBridge("ip link set gw1 nomaster")
-	s.source.run("systemctl kill --signal KILL weir-gateway; systemctl stop weir-gateway")
-	s.standby.await("weir status | grep unreachable")
+	s.loseSource()
 	lastWeb, lastDB := s.web.abandon(), s.db.abandon()
 
-	s.standby.run("weir status")
+	s.advice.Follow("--dry-run")
 	s.next("failover")
 	s.advice.Follow("--replace")
 
@@ -292,6 +301,14 @@ func (s *twoSites) failOver() {
 	s.resumeWrites("standby")
 }
 
+// loseSource returns when the node has noticed the loss, and has printed its advice.
+func (s *twoSites) loseSource() {
+	s.onBridge("ip link set gw1 nomaster")
+	s.source.run("systemctl kill --signal KILL weir-gateway; systemctl stop weir-gateway")
+	s.standby.await("weir status | grep 'if its site is lost'")
+	s.standby.run("weir status")
+}
+
 // resumeWrites leaves a note on both volumes, and starts their writers.
 func (s *twoSites) resumeWrites(note string) {
 	s.host.run("echo " + note + " | tee /mnt/web/note >/mnt/db/note")
@@ -303,6 +320,7 @@ func (s *twoSites) resumeWrites(note string) {
 func (s *twoSites) administerAtStandby() {
 	s.standby.run("weir session list", hostAddress, "web", "db")
 	s.standby.run("weir volume list", "web", "db", "archive")
+	s.standby.run("weir volume show web", "attach iSCSI")
 	s.standby.run("weir wait web", "is committed")
 	s.standby.run("weir verify web", "equal")
 	s.standby.run("weir volume access show db", hostAddress)
@@ -421,9 +439,24 @@ func (s *twoSites) returnFromMigration() {
 func (s *twoSites) undoCutover() {
 	s.source.run("weir migrate start archive --wait")
 	s.advice.Follow("migrate cutover")
+	s.source.run("weir status --check")
+	s.advice.Follow("migrate close archive")
 	s.advice.Follow("group takeover archive")
+	s.advice.Follow("group standby none archive")
+
+	// Only the administrator knows whether the released disk may be overwritten.
+	s.advice.Template("weir disk add archive raw /path/to/archive.img")
+	s.source.run("weir disk add archive raw /srv/standby/new.img")
 
 	s.writeArchive(gatewayAddress, 0)
-	s.source.run("weir wait archive; weir snapshot export archive@latest /root/archive.img")
-	s.expectArchive(s.source, "/root/archive.img")
+	s.source.run("weir wait archive; weir verify archive", "on 1 disk")
+	s.expectArchive(s.source, "/dev/vg0/archive")
+}
+
+// releaseDisks takes the other ways that the node offers for a lost gateway.
+func (s *twoSites) releaseDisks() {
+	s.loseSource()
+	s.advice.Follow("--dry-run")
+	s.standby.run("weir failover gw1")
+	s.advice.Follow("cluster revoke")
 }

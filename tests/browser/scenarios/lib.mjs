@@ -32,7 +32,7 @@ const offered = new Set();
 async function reportOffers(page) {
   if (!facts.advised || !page) return;
   const origin = new URL(page.url()).origin;
-  const offers = await page.locator(".copy").evaluateAll((all) => all.map((block) =>
+  const offers = await page.locator(".copy:not(dialog:not([open]) *)").evaluateAll((all) => all.map((block) =>
     `${(block.previousElementSibling?.textContent ?? "").replaceAll(/\s+/g, " ")}\n${block.querySelector("pre").textContent}`));
   for (const offer of offers) {
     if (!offered.has(origin + offer)) say({ offer, origin });

@@ -31,6 +31,7 @@ await scenario(async () => {
     await cutOver("web");
     await followAdvice("--serve");
     await followAdvice("--replace");
+    await followAdvice("access show web");
     await advance(facts.standby, "web");
   });
 
@@ -48,6 +49,7 @@ await scenario(async () => {
     await node.goto("/failover");
     await press(node, "Serve the volumes");
     await sees(node, "main", "Attach volume mail");
+    await followAdvice("access show mail");
     await advance(facts.standby, "mail");
   });
 
@@ -59,12 +61,15 @@ await scenario(async () => {
     await press(node, "Fail over and serve");
     for (const volume of ["web", "db"]) {
       await sees(node, "main", `Attach volume ${volume}`);
+      await followAdvice(`access show ${volume}`);
       await advance(facts.standby, volume);
     }
   });
 
   await step("one failback with one confirmation at each site returns all volumes", node, async () => {
     await ask("start the home");
+    await login(home, "admin");
+    await sees(home, ".copy", /^weir failback gw1Copy/);
     await node.goto("/");
     await sees(node, "#health", "Gateway gw1 is failed over to this site");
     await node.getByRole("link", { name: "Fail back", exact: true }).click();
@@ -73,7 +78,7 @@ await scenario(async () => {
     await sees(node, "#actions", "must authorize the failback");
     await accessible(node, "failback-waiting");
 
-    await login(home, "admin");
+    await followAdvice("to bring all volumes of gw1 home"); // it finds the failback in progress
     await home.goto("/failback?machine=gw1");
     await home.locator("#authorize-confirm").fill("gw1");
     await press(home, "Authorize failback");
@@ -85,6 +90,7 @@ await scenario(async () => {
   await step("the other command of a cutover's page undoes it", home, async () => {
     await cutOver("db");
     await followAdvice("weir group takeover db");
+    await followAdvice("group standby none db");
     await advance(facts.home, "db");
   });
 });
