@@ -201,6 +201,19 @@ func TestStandbyHostChoosesItsDaemon(t *testing.T) {
 	expectText(t, h.expectChangeAt(t, "volume resize web 1G", service.Provider), "run on gw1:\n", "weir volume resize web 1G\n")
 }
 
+// Only the gateway that serves a volume knows how to attach it.
+func TestStandbyHostShowsAServedVolumeFromItsGateway(t *testing.T) {
+	h := standbyHost(t).install(t, "")
+	h[service.Provider].reads["/volumes/db"] = api.Volume{Name: "db"}
+	h[service.Provider].reads["/volumes/web"] = api.Volume{Name: "web", Group: "gw1/web"}
+	h[service.Gateway].reads["/volumes/db"] = api.Volume{Name: "db", Attach: api.Attach{NBD: "nbd://p1/db"}}
+
+	for volume, want := range map[string]string{"db": "nbd://p1/db", "web": "gw1/web"} {
+		stdout, stderr, _ := weir(t.Context(), "volume show "+volume)
+		expectText(t, stdout+stderr, want)
+	}
+}
+
 func TestHostWithBothRolesChoosesItsDaemon(t *testing.T) {
 	h := standbyHost(t)
 	h[service.Gateway] = newFakeDaemon(t, api.RoleGateway, "here", "shop:db", "mail:mail")

@@ -37,6 +37,10 @@ func (in *invocation) choose() (Service, error) {
 		if yes, _ := in.answers(in.node(), in.knowsMigration); yes {
 			return in.node(), nil
 		}
+	case path == "volume show" && !in.hasBothRoles():
+		if found := in.holders(in.gateways(), in.subject.exists); len(found) > 0 {
+			return found[0], nil // a node knows neither the addresses of a volume nor its traffic
+		}
 	case path == "group restore" && in.given("from") && in.hasBothRoles():
 		return in.chooseForRestore()
 	case path == "volume attach" && in.given("device") && in.given("nbd"):
