@@ -33,13 +33,13 @@ func addDiskAdvice(g api.Group, volumes []string, othersHaveDisks bool) string {
 		add = append(add, shell.Join("weir", "disk", "add", v, "raw", "/path/to/"+v+".img"))
 	}
 
-	mark := api.Step("if the group needs no standby disks", "weir group standby none "+shell.Word(g.Name))
+	mark := api.Step("if the group needs no standby disks"+onGateway(g), "weir group standby none "+shell.Word(g.Name))
 	if othersHaveDisks {
 		words := []string{"weir", "group", "standby", api.StandbyRequired, g.Name}
 		for _, v := range slices.Concat(g.Standby.Except, volumes) {
 			words = append(words, "--except", v)
 		}
-		mark = api.Step("if a volume needs none, as swap does", shell.Join(words...))
+		mark = api.Step("if a volume needs none, as swap does"+onGateway(g), shell.Join(words...))
 	}
 
 	return api.Steps(api.Step("to add a standby disk"+onGateway(g), add...), mark)
