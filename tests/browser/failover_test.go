@@ -35,11 +35,21 @@ func TestFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	play(t, ctx, "failover", map[string]any{
+	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw": gw})
+	advice.Template("weir disk add pages raw /path/to/pages.img")
+	advice.Omit("weir disk add *", "the scenario needs a group that lacks a disk")
+	advice.Omit("weir group standby none *", "the scenario needs a group that lacks a disk")
+	advice.Omit("weir failover gw/wiki --disk *", "it writes outside the test's directory")
+	advice.Omit("weir failover gw* --serve", "this standby site has no gateway")
+	advice.Omit("weir failover gw", "a form releases the disks instead")
+	advice.Omit("weir group takeover *", "the gateway never returns")
+
+	facts := map[string]any{
 		"base":    "http://" + p1.Addresses.Admin,
 		"setup":   setupURL(t, p1),
 		"weir":    weirBinary,
 		"dir":     dir,
 		"gateway": map[string]any{"pid": gw.PID(), "data": gw.Data, "nbd": gw.Addresses.NBD},
-	})
+	}
+	playAdvised(t, ctx, "failover", facts, advice, nil)
 }

@@ -41,9 +41,10 @@ func TestVolumesLeaveAndReturn(t *testing.T) {
 	}
 
 	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw1": gw1, "gw2": gw2})
-	advice.Alternative("weir failover gw1/* --serve", "a button also serves a volume, and a cutover can be undone instead")
+	advice.Alternative("weir failover gw1* --serve", "a button also serves volumes, and a cutover can be undone instead")
 	advice.Alternative("weir group takeover *", "it undoes a cutover")
 	advice.Alternative("weir failback gw1", "a button authorizes the failback")
+	advice.Omit("weir failover gw1", "it releases the disks without serving them; TestTwoSites runs it")
 	advice.Template("weir disk add db raw /path/to/db.img")
 	advice.Omit("weir disk add db *", "the scenario does without the disk; TestTwoSites adds one")
 

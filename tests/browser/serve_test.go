@@ -38,17 +38,23 @@ func TestServeVolumes(t *testing.T) {
 			"--nbd", "off", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, flags...)...)
 	}
 
-	gateway("gw2")
+	standby := gateway("gw2")
 	home := gateway("gw1", "--volume", "esx/datastore:16M", "--disk", "datastore:raw:"+filepath.Join(dir, "datastore.img"),
 		"--volume", "files/share:16M", "--disk", "share:raw:"+filepath.Join(dir, "share.img"))
 	weir("wait", "--all", "--data", home.Data)
 	weir("cluster", "site", "standby", "gw2", "--node", "p1", "--data", p1.Data)
 
-	play(t, ctx, "serve", map[string]any{
+	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw1": home, "gw2": standby})
+	advice.Omit("weir failover --plan site", "a button runs the plan instead")
+	advice.Omit("weir failover gw1 --serve", "a button serves the volumes instead")
+	advice.Omit("weir failover gw1", "it releases the disks without serving them")
+
+	facts := map[string]any{
 		"base":  "http://" + p1.Addresses.Admin,
 		"setup": setupURL(t, p1),
 		"home":  home.PID(),
-	})
+	}
+	playAdvised(t, ctx, "serve", facts, advice, nil)
 }
 
 // The consoles have all that is needed after the home site is lost with its CHAP secret, and after

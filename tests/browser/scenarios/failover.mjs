@@ -1,7 +1,7 @@
 // The pages of a provider node in each unhealthy state, and the failover of a lost site.
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
+import { scenario, open, step, sees, accessible, followAdvice, firstLogin, run, facts } from "./lib.mjs";
 
 const must = async (program, ...args) => {
   const { code, out } = await run(program, ...args).done;
@@ -48,6 +48,7 @@ await scenario(async () => {
     await must("qemu-io", "-f", "raw", `nbd://${facts.gateway.nbd}/spool`, "-c", `write -s ${facts.dir}/random 0 16M`);
     await banner(/gw\/mail is .* behind, more than its limit of 2s/, "gw/mail");
     await sees(page, "#fleet tbody tr", /gw\/mail.*Lagging.*up to/);
+    await followAdvice("group lag mail");
   });
 
   await step("a group that was cut over is no fault", page, async () => {
@@ -75,6 +76,7 @@ await scenario(async () => {
     await page.goto("/");
     await banner("its 3 groups are not being replicated: mail, shop, wiki", /unreachable|gw\/mail/);
     await accessible(page, "overview-site-lost");
+    await followAdvice("--dry-run");
   });
 
   await step("the failover page says what each group loses", page, async () => {
@@ -99,5 +101,6 @@ await scenario(async () => {
   await step("the failed-over groups are unprotected", page, async () => {
     await page.goto("/");
     await sees(page, "#fleet tbody tr", /gw\/shop.*Needs attention.*failed over: nothing protects its volumes/);
+    for (const words of ["domain --failover gw/mail", "domain --failover gw/shop", "cluster revoke"]) await followAdvice(words);
   });
 });

@@ -56,6 +56,8 @@ await scenario(async () => {
   await step("the other volumes fail over", node, async () => {
     await ask("lose the home");
     await node.goto("/");
+    await sees(node, "#health", "if its site is lost");
+    await followAdvice("--dry-run");
     await node.getByRole("link", { name: "See what a failover would lose" }).first().click();
     await node.getByRole("region", { name: "Serve the volumes of gw1" }).getByLabel("to confirm").fill("gw1");
     await press(node, "Fail over and serve");
@@ -69,7 +71,7 @@ await scenario(async () => {
   await step("one failback with one confirmation at each site returns all volumes", node, async () => {
     await ask("start the home");
     await login(home, "admin");
-    await sees(home, ".copy", /^weir failback gw1Copy/);
+    await sees(home, "#health", "to bring all volumes of gw1 home");
     await node.goto("/");
     await sees(node, "#health", "Gateway gw1 is failed over to this site");
     await node.getByRole("link", { name: "Fail back", exact: true }).click();
@@ -92,5 +94,6 @@ await scenario(async () => {
     await followAdvice("weir group takeover db");
     await followAdvice("group standby none db");
     await advance(facts.home, "db");
+    await followAdvice("cluster revoke"); // the node has offered it for the lost gateway
   });
 });

@@ -1,5 +1,5 @@
 // Attached volumes are served at the standby site, without and with a plan.
-import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
+import { scenario, open, step, sees, accessible, followAdvice, firstLogin, run, facts } from "./lib.mjs";
 
 await scenario(async () => {
   const page = await open();
@@ -18,6 +18,7 @@ await scenario(async () => {
     process.kill(facts.home, "SIGKILL");
     await page.goto("/");
     await sees(page, "main", "Host gw1 is unreachable");
+    await followAdvice("--dry-run");
     await page.goto("/failover?plan=site&host=gw1");
     await sees(page, "#review", "will be served at this site");
     await accessible(page, "review");
@@ -52,5 +53,6 @@ await scenario(async () => {
     await page.reload();
     await sees(page, "main", "Attach volume share");
     if (await page.locator("#operations").isVisible()) throw new Error("the outcome is shown a second time");
+    await followAdvice("cluster revoke");
   });
 });
