@@ -39,6 +39,8 @@ func TestFailover(t *testing.T) {
 	advice.Template("weir disk add pages raw /path/to/pages.img")
 	advice.Omit("weir disk add *", "the scenario needs a group that lacks a disk")
 	advice.Omit("weir group standby none *", "the scenario needs a group that lacks a disk")
+	advice.Omit("weir failover gw --dry-run", "like the failover, it fails while a group lacks a disk")
+	advice.Omit("weir group limit unlimited *", "the scenario needs a group that lags")
 	advice.Omit("weir failover gw/wiki --disk *", "it writes outside the test's directory")
 	advice.Omit("weir failover gw* --serve", "this standby site has no gateway")
 	advice.Omit("weir failover gw", "a form releases the disks instead")

@@ -29,6 +29,7 @@ func TestAdviceFindsFaults(t *testing.T) {
 		{"invented path", "run:\n  weir a /path/to/x\n", omit("weir a*"), "has a placeholder"},
 		{"in a sentence", "to go back, run weir group takeover\n", nil, "line of its own"},
 		{"after a function", "f() {\n weir a\n}\nrun:\n weir b\n", nil, `"weir b"`},
+		{"status", "weir gw1 (gateway): ok\n", nil, ""},
 		{"omitted", undo, omit("weir group takeover *"), ""},
 		{"outdated exception", "", omit("weir a*"), "nothing prints"},
 		{"untried alternative", undo, func(a *Advice) { a.Alternative("weir *", "undo") }, "never run"},

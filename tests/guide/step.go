@@ -18,6 +18,7 @@ type step struct {
 var (
 	namedComputer     = regexp.MustCompile(`(?i)\brun (?:this |this line )?on (?:gateway |node )?(.+?)(?: before |[,;:]|\.(?: |$)|$)`)
 	commandInSentence = regexp.MustCompile(`(?i)(?:\b(?:run|with|use|see|try)|:) +weir [a-z]`)
+	statusHeading     = regexp.MustCompile(`^weir \S+ \(\w+\): `)
 	placeholder       = regexp.MustCompile(`(^|[ =@/:])[A-Z][A-Z_]+($|[ =@/:])|/path/to/`)
 )
 
@@ -33,7 +34,7 @@ func stepsIn(computer, output string) (steps []*step, hidden []string) {
 			inFunction = line != "}"
 		case strings.HasSuffix(line, "() {"):
 			inFunction = true
-		case strings.HasPrefix(line, "weir "):
+		case strings.HasPrefix(line, "weir ") && !statusHeading.MatchString(line):
 			steps = append(steps, &step{printedOn: computer, sentence: sentence, command: line})
 		case commandInSentence.MatchString(line):
 			hidden = append(hidden, line)

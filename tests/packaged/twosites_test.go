@@ -408,10 +408,8 @@ func (s *twoSites) migrate() {
 
 	s.advice.Follow("--serve")
 	s.advice.Follow("--replace")
-	steps := printedBy(s.standby.run("weir volume attach web db --replace --for multipath"))
-	s.host.paste(steps, withMultipath, toRemove)
-	s.host.paste(steps, overNBD, toRemove)
-	s.attach(steps)
+	s.advice.Follow("access show db")
+	s.attach(printedBy(s.standby.run("weir volume attach web db --replace --for multipath"))) // nothing is left to remove
 
 	s.expectData(standbyAddress, last, "home")
 	s.resumeWrites("moved")
@@ -429,10 +427,22 @@ func (s *twoSites) returnFromMigration() {
 	s.advice.Follow("to move the volumes home")
 
 	s.advice.Follow("attach the volumes at home")
-	s.attach(printedBy(s.source.run("weir volume attach web db --for multipath")))
-	s.expectData(gatewayAddress, last, "moved")
-	s.host.run("umount /mnt/web /mnt/db")
 	s.source.run("weir wait web; weir verify web; weir verify db", "on 1 disk")
+	s.expectExported("web", last.web)
+	s.expectExported("db", last.db)
+
+	if !testing.Short() { // the host has attached at home once before
+		s.attach(printedBy(s.source.run("weir volume attach web db --for multipath")))
+		s.expectData(gatewayAddress, last, "moved")
+		s.host.run("umount /mnt/web /mnt/db")
+	}
+}
+
+// expectExported checks the history of a volume in its newest point at home, without the host.
+func (s *twoSites) expectExported(volume string, last int) {
+	s.t.Helper()
+	s.source.run(fmt.Sprintf(`weir snapshot export %[1]s@latest /root/%[1]s.img
+		debugfs -R "cat /history" /root/%[1]s.img | cmp - <(seq %[2]d)`, volume, last))
 }
 
 // undoCutover takes the other way that a cutover offers.
@@ -458,5 +468,7 @@ func (s *twoSites) releaseDisks() {
 	s.loseSource()
 	s.advice.Follow("--dry-run")
 	s.standby.run("weir failover gw1")
+	s.advice.Follow("domain --failover gw1/web")
+	s.advice.Follow("domain --failover gw1/archive")
 	s.advice.Follow("cluster revoke")
 }

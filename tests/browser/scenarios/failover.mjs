@@ -76,7 +76,6 @@ await scenario(async () => {
     await page.goto("/");
     await banner("its 3 groups are not being replicated: mail, shop, wiki", /unreachable|gw\/mail/);
     await accessible(page, "overview-site-lost");
-    await followAdvice("--dry-run");
   });
 
   await step("the failover page says what each group loses", page, async () => {
