@@ -30,6 +30,14 @@ func newConsoles(t *testing.T, ctx context.Context, daemons map[string]*harness.
 	return c
 }
 
+// servesFailovers permits the steps for released disks, which the node's page shows for a group
+// between its failover and the moment at which a gateway serves it.
+func (c *consoles) servesFailovers() {
+	for _, pattern := range []string{"weir migrate domain --failover *", "weir failover */* --serve", "weir group takeover *"} {
+		c.Transient(pattern, "the group is about to be served")
+	}
+}
+
 // handle records the commands that a line offers, or runs the one that it asks for.
 func (c *consoles) handle(l line) {
 	if l.Offer != "" {

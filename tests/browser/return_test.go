@@ -41,6 +41,7 @@ func TestVolumesLeaveAndReturn(t *testing.T) {
 	}
 
 	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw1": gw1, "gw2": gw2})
+	advice.servesFailovers()
 	advice.Alternative("weir failover gw1* --serve", "a button also serves volumes, and a cutover can be undone instead")
 	advice.Alternative("weir group takeover *", "it undoes a cutover")
 	advice.Alternative("weir failback gw1", "a button authorizes the failback")

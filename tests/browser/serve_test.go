@@ -45,6 +45,7 @@ func TestServeVolumes(t *testing.T) {
 	weir("cluster", "site", "standby", "gw2", "--node", "p1", "--data", p1.Data)
 
 	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": p1, "gw1": home, "gw2": standby})
+	advice.servesFailovers()
 	advice.Omit("weir failover --plan site", "a button runs the plan instead")
 	advice.Omit("weir failover gw1 --serve", "a button serves the volumes instead")
 	advice.Omit("weir failover gw1", "it releases the disks without serving them")

@@ -27,6 +27,7 @@ type Advice struct {
 type exception struct {
 	pattern, reason string
 	runsOnce        bool // the test must follow at least one of those steps
+	transient       bool // a run may see none of them
 }
 
 // NewAdvice returns an Advice that reports its faults when the test ends.
@@ -127,6 +128,11 @@ func (a *Advice) Omit(pattern, reason string) {
 	a.exceptions = append(a.exceptions, exception{pattern: pattern, reason: reason})
 }
 
+// Transient is like Omit for steps that are shown only for a moment, so that a run may miss them.
+func (a *Advice) Transient(pattern, reason string) {
+	a.exceptions = append(a.exceptions, exception{pattern: pattern, reason: reason, transient: true})
+}
+
 // Template permits the placeholders of a command, because only the user knows their values.
 func (a *Advice) Template(command string) { a.templates = append(a.templates, command) }
 
@@ -145,7 +151,7 @@ func (a *Advice) faults() (faults []string) {
 	for _, e := range a.exceptions {
 		isFollowed := func(s *step) bool { return e.covers(s) && s.followed }
 		switch {
-		case !slices.ContainsFunc(a.steps, e.covers):
+		case !e.transient && !slices.ContainsFunc(a.steps, e.covers):
 			faults = append(faults, fmt.Sprintf("nothing prints the exception %q (%s)", e.pattern, e.reason))
 		case e.runsOnce && !slices.ContainsFunc(a.steps, isFollowed):
 			faults = append(faults, fmt.Sprintf("the alternative %q (%s) was never run", e.pattern, e.reason))

@@ -32,6 +32,7 @@ func TestAdviceFindsFaults(t *testing.T) {
 		{"status", "weir gw1 (gateway): ok\n", nil, ""},
 		{"omitted", undo, omit("weir group takeover *"), ""},
 		{"outdated exception", "", omit("weir a*"), "nothing prints"},
+		{"missed", "", func(a *Advice) { a.Transient("weir a", "a reason") }, ""},
 		{"untried alternative", undo, func(a *Advice) { a.Alternative("weir *", "undo") }, "never run"},
 		{"template", "run:\n  " + create, func(a *Advice) {
 			a.Template(create)

@@ -21,9 +21,9 @@
 // is a step, except in a shell function. It is for the computer that the preceding line names with
 // "run on NAME", and otherwise for the one that has printed it. The test fails:
 //   - if it does not run a step afterwards, unchanged and on that computer, unless it lists the
-//     step with [Advice.Alternative] or [Advice.Omit];
+//     step with [Advice.Alternative], [Advice.Omit] or [Advice.Transient];
 //   - if a step has --data, names an unknown computer, or has a placeholder that [Advice.Template]
 //     does not permit;
 //   - if a sentence contains a command;
-//   - if it lists an exception that nothing prints.
+//   - if it lists an alternative or an omission that nothing prints.
 package guide
