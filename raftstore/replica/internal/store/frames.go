@@ -138,11 +138,8 @@ func (s *Store) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident
 	return volumes, numbers, err
 }
 
-// Frames are appended to store packs in batches of about BatchBytes, or at most BatchSlots slots.
-const (
-	BatchBytes = 1 << 20
-	BatchSlots = 2048
-)
+// BatchBytes is the approximate size of the batches in which frames are appended to store packs.
+const BatchBytes = 1 << 20
 
 // Block is a block that a Frame names. It may be a zeroed block.
 type Block struct {
