@@ -90,7 +90,7 @@ func (p *pacer) choose(next demand) effort {
 
 	// An epoch is held to the processor budget unless it is large and begins or continues a burst.
 	large := next.bytes >= p.least && !next.scattered() && !next.accumulated
-	chosen := codec.Effort{Pressure: p.budget.pressure()}
+	chosen := codec.Effort{Pressure: p.budget.pressure(), AtLeastZstd: !p.link.fast()}
 	continues := chosen.Pressure > steadyPressure && next.bytes < steadyMax
 	chosen.Steady = !large || continues
 	burst := p.inBurst(next) || chosen.Pressure >= codec.MaxPressure
@@ -128,7 +128,7 @@ func (p *pacer) inBurst(d demand) bool {
 
 // burstEffort returns the effort for an epoch of a burst that has beside more bytes.
 func (p *pacer) burstEffort(beside int64) codec.Effort {
-	e := codec.Effort{Pressure: p.link.burstPressure, BurstBytes: beside}
+	e := codec.Effort{Pressure: p.link.burstPressure, BurstBytes: beside, AtLeastZstd: !p.link.fast()}
 	e.Bulk = p.link.fast() || e.Pressure == codec.MaxPressure
 	switch {
 	case e.Bulk && e.Pressure == 0: // the link is fast and is not the bottleneck

@@ -157,3 +157,28 @@ func TestBurstContinuesWithFastWriter(t *testing.T) {
 		}
 	}
 }
+
+// An epoch gets a weaker compressor than zstd only after the link has proved to be fast. The first
+// large epoch may be the only one, and may take minutes on a slow link.
+func TestPacerCompressesUntilTheLinkIsFast(t *testing.T) {
+	const large = 4 * burstMin
+	for _, c := range []struct {
+		name string
+		link time.Duration // that the previous epoch took; 0: there was none
+		want bool
+	}{
+		{"unknown link", 0, true},
+		{"100 Mbit/s", 5 * time.Second, true},
+		{"1 Gbit/s", 500 * time.Millisecond, false},
+	} {
+		for _, next := range []demand{{bytes: large}, {bytes: large, backlog: large}, {bytes: large, firstRound: true}} {
+			p := stoppedPacer()
+			if c.link > 0 {
+				p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Link: c.link}})
+			}
+			if got := p.choose(next).AtLeastZstd; got != c.want {
+				t.Errorf("%s: AtLeastZstd is %v for %+v", c.name, got, next)
+			}
+		}
+	}
+}

@@ -97,6 +97,34 @@ func TestRebuiltProgram(t *testing.T) {
 	}
 }
 
+// In a large copy, only a slow link justifies approximate copies that the model has not asked for.
+// Outside of one, a busy link does too.
+func TestApproximateCopiesInLargeCopy(t *testing.T) {
+	old, now, c := update(1, 2000, 1<<20)
+	for _, step := range []struct {
+		effort Effort
+		want   bool
+	}{
+		{Effort{Pressure: SlowLink, BurstBytes: 1 << 30}, true},
+		{Effort{Pressure: BusyLink, BurstBytes: 1 << 30}, false},
+		{Effort{Pressure: BusyLink, BurstBytes: copyEpochMin / 2}, true},
+	} {
+		encode := func(formatMax uint32) int {
+			e := NewEncoder(Options{})
+			e.WriteUpTo(formatMax)
+			e.SetEffort(step.effort)
+			_, packs := encodeAll(t, e, []VolumeChange{c})
+			return decodesTo(t, packs, old, now)
+		}
+
+		allowed := encode(FrameType)
+		exact := encode(approximateFrameType - 1)
+		if approximated := allowed < exact/2; approximated != step.want {
+			t.Errorf("%+v: %d bytes, and %d without approximate copies", step.effort, allowed, exact)
+		}
+	}
+}
+
 // Log lines also match earlier ones except for a few bytes, but corrections would make them larger.
 func TestLogsAreNotApproximated(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))

@@ -2,7 +2,6 @@ package codec
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/klauspost/compress/s2"
 
@@ -296,16 +295,4 @@ func (j *job) closeBulk() {
 	j.packs = append(j.packs, p)
 	bulk.open = nil
 	bulk.frames = 0
-}
-
-// copyEpochMin is the size of an epoch from which new programs are taken for part of a large copy.
-const copyEpochMin = 48 << 20
-
-// copiedIn reports whether the open chunk is unknown content that a large copy writes to empty
-// blocks, while the link is not known to be the bottleneck. That is typical of the first epoch of a
-// first sync. Approximate copies of the old zeroes would triple its processor time, and save only a
-// few percent.
-func (j *job) copiedIn(matches []match) bool {
-	largeCopy := j.written >= copyEpochMin && j.traits[engine.RunFresh] == 1
-	return largeCopy && j.sensitivity == Balanced && !j.effort().linkBound() && !slices.ContainsFunc(matches, fromOld)
 }

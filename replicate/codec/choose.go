@@ -317,7 +317,7 @@ func (j *job) transformInodes(r *run, matches []match) []match {
 // approximate replaces the matches with approximate copies if r is part of a rebuilt program, and
 // the effort allows it.
 func (j *job) approximate(r *run, matches []match) []match {
-	if !j.looksDeep(&j.changes[r.change]) || !j.approximates() || j.copiedIn(matches) {
+	if !j.looksDeep(&j.changes[r.change]) || !j.approximates(matches) {
 		return matches
 	}
 	return j.approx.cover(r.w, r.a, r.b, matches)

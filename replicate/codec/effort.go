@@ -12,7 +12,7 @@ type Pressure float64
 // changes continuously.
 const (
 	SlowLink Pressure = -2 // the strongest compressor keeps up with the link
-	BusyLink Pressure = -1 // packaging waits for the link, so no search is limited
+	BusyLink Pressure = -1 // packaging waits for the link, so the whole index is searched
 
 	dropBestCompressor   Pressure = 0.1
 	dropBetterCompressor Pressure = 0.2
@@ -29,6 +29,10 @@ type Effort struct {
 	// Steady means that writes like these may continue all day. They are then always searched, and
 	// compressed at least as well as by zstd -3, however large the epoch is.
 	Steady bool
+
+	// AtLeastZstd means that the link may be the bottleneck. Long columns are then compressed at
+	// least as well as by zstd -3, although the model chooses a faster compressor in a large epoch.
+	AtLeastZstd bool
 
 	// Bulk allows bulk packs, if WriteUpTo permits them.
 	Bulk bool
@@ -65,7 +69,8 @@ const longColumn = 64 << 10
 // came in large writes.
 func (e Effort) squeeze(s engine.Squeeze, n int, bulk bool) engine.Squeeze {
 	long := n >= longColumn
-	if e.Steady || (long && e.linkBound()) {
+	bytesMatter := e.linkBound() || e.AtLeastZstd
+	if e.Steady || (long && bytesMatter) {
 		s = max(s, engine.SqueezeNormal)
 	}
 

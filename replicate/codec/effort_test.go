@@ -125,3 +125,22 @@ func TestSteadyStreamIsNeverWorseThanZstd(t *testing.T) {
 		t.Errorf("%d bytes, and %d with zstd", sent, plain)
 	}
 }
+
+// AtLeastZstd raises only a weak compressor for a long column, and yields to a hurried burst.
+func TestAtLeastZstd(t *testing.T) {
+	for _, c := range []struct {
+		effort      Effort
+		bytes       int
+		model, want engine.Squeeze
+	}{
+		{Effort{}, longColumn, engine.SqueezeS2, engine.SqueezeS2},
+		{Effort{AtLeastZstd: true}, longColumn, engine.SqueezeS2, engine.SqueezeNormal},
+		{Effort{AtLeastZstd: true}, longColumn, engine.SqueezeMost, engine.SqueezeMost},
+		{Effort{AtLeastZstd: true}, longColumn - 1, engine.SqueezeS2, engine.SqueezeS2},
+		{Effort{AtLeastZstd: true, Pressure: MaxPressure}, longColumn, engine.SqueezeS2, engine.SqueezeS2},
+	} {
+		if got := c.effort.squeeze(c.model, c.bytes, true); got != c.want {
+			t.Errorf("%+v turns %v into %v for %d bytes, want %v", c.effort, c.model, got, c.bytes, c.want)
+		}
+	}
+}

@@ -67,9 +67,25 @@ func addressGaps(w *window, matches []match) (gaps, calls int) {
 	return gaps, calls
 }
 
+// copyEpochMin is the size of an epoch from which new programs are taken for part of a large copy.
+const copyEpochMin = 48 << 20
+
 // approximates reports whether the open chunk may use approximate copies. They cost about as much
 // time as deflate streams, so they follow the model's answer for those, unless the link is the
 // bottleneck.
-func (j *job) approximates() bool {
-	return j.enc.frameType >= approximateFrameType && (j.answer == engine.SearchInner || j.effort().linkBound())
+//
+// In a large copy to empty blocks, the link must also be slow. Approximate copies of zeroes and of
+// related programs triple the processor time there and save a few percent, so a faster link would
+// wait for them.
+func (j *job) approximates(matches []match) bool {
+	if j.enc.frameType < approximateFrameType {
+		return false
+	}
+
+	wanted := j.answer == engine.SearchInner
+	largeCopy := j.sensitivity == Balanced && j.written >= copyEpochMin && j.traits[engine.RunFresh] == 1
+	if largeCopy && j.effort().Pressure > SlowLink {
+		return wanted && slices.ContainsFunc(matches, fromOld)
+	}
+	return wanted || j.effort().linkBound()
 }
