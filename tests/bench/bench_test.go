@@ -43,8 +43,7 @@ func TestReplaceSection(t *testing.T) {
 	}
 }
 
-// The page has a section for each job of make bench, and no table outside those sections except the
-// list of other benchmarks.
+// The page has a section for each job of make bench, and no table outside those sections.
 func TestMakeBenchProducesEveryTable(t *testing.T) {
 	const page = "../../docs/benchmarks.md"
 	makefile, err := os.ReadFile("../../Makefile")
@@ -62,7 +61,7 @@ func TestMakeBenchProducesEveryTable(t *testing.T) {
 		t.Fatal("the Makefile has no BENCH_JOBS")
 	}
 
-	rest, _, _ := strings.Cut(string(content), "## Other benchmarks")
+	rest := string(content)
 	for job := range strings.FieldsSeq(string(list[1])) {
 		head, foot, err := cutSection(rest, job)
 		if err != nil {

@@ -98,10 +98,10 @@ func (b *vmBench) mount(ctx context.Context, file, size string) error {
 	return nil
 }
 
-// up starts a gateway and a node with the given binary and data directory.
-func (b *vmBench) up(ctx context.Context, binary, data string, flags ...string) (*harness.Daemon, error) {
+// up starts a gateway and a node with the given data directory.
+func (b *vmBench) up(ctx context.Context, data string, flags ...string) (*harness.Daemon, error) {
 	d, err := harness.Spec{
-		Binary: binary,
+		Binary: b.binary,
 		Data:   b.path(data),
 		Log:    b.path(data + ".log"),
 		Args:   append([]string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}, flags...),

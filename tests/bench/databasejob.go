@@ -23,7 +23,7 @@ const databaseSeconds = 180
 // of its own, and needs root.
 type databaseJob struct {
 	name    string
-	turns   bool // each row takes turns for -rounds; otherwise it runs once
+	method  func(options) string // begins the line above the table
 	columns []string
 	rows    []databaseRow
 }
@@ -102,12 +102,7 @@ func (j databaseJob) measure(ctx context.Context, o options, selected []database
 
 func (j databaseJob) table(o options, rows map[string][]string) string {
 	var b strings.Builder
-	if j.turns {
-		fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d %s`, %s\n\n", o.seconds, o.rounds, j.name, machine())
-	} else {
-		fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d %s`, one run of each case, %s\n\n", o.seconds, j.name, machine())
-	}
-
+	fmt.Fprintf(&b, "%s, %s\n\n", j.method(o), machine())
 	head(&b, j.columns...)
 	for _, r := range j.rows {
 		if len(rows[r.name]) == len(j.columns) {

@@ -92,6 +92,9 @@ const (
 func databasesJob() databaseJob {
 	job := databaseJob{
 		name: "databases",
+		method: func(o options) string {
+			return fmt.Sprintf("`go run ./tests/bench -seconds %d databases`, one run of each case", o.seconds)
+		},
 		columns: []string{"case", "seconds", "transactions a second", "written, MiB", "Weir, MiB",
 			weirShareColumn, longShareColumn, "WAL with `zstd -3`, MiB", "WAL with `--long=27`, MiB",
 			"gateway, processor s", "node, processor s", "median lag, s", "highest lag, s", "standby disk equal after, s"},

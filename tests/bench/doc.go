@@ -26,7 +26,7 @@
 //	scattered-load  the same changes without a pause: processor time against nbdkit file, rate against plain writes
 //	small-edits  edits of 16 bytes in random pages of 1 and 10 GiB, up to the standby disk, against the newest release
 //	point-read  reads of a recent snapshot and of its clone, against nbdkit file on the standby disk
-//	replay      PostgreSQL's recorded writes as fast as possible: rate, bytes and processor time against QEMU's mirror through zstd, and the newest release
+//	replay      PostgreSQL's recorded writes as fast as possible: rate, bytes and processor time against QEMU's mirror through zstd
 //	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file and QEMU with a mirror: transactions per second, and the lag over time
 //	databases   sysbench on PostgreSQL and MariaDB on a volume: bytes against zstd on the same writes and on PostgreSQL's
 //	            streamed WAL, processor time and lag; also with compressed pages, a compressed WAL and a compressing file system
@@ -40,7 +40,7 @@
 //	extents     the memory of ten million dirty extents on a volume of 1 TiB
 //	groups      the resources that 200 idle groups use, and their effect on a busy group
 //	memory      peak memory of gateway and node under load, at their minimum settings
-//	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy;
+//	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and dd;
 //	            -cell ratios runs only the rows that its table of ratios needs
 //	classes     the same with and without each use of the class of a write
 //	importance  the lag of a database beside eight first copies at 20 Mbit/s, with and without the tags
@@ -48,20 +48,93 @@
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
-//	link        the bytes that each workload of a protected VM sends, beside zstd and the newest release, with and without a
-//	            local copy (needs root)
+//	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
+//	link-speed  the time until the other site has a database's writes, new programs or random data, at 10, 100 and
+//	            1,000 Mbit/s, against QEMU's mirror with and without zstd
 //	demo        the bytes that each class sends in weir demo
 //	class-paths the bytes and the processor time of each class's packaging, against the same example with its class ignored
 //	life        each step in the life of a VM with -image-mib of data, against restic's backup and restore (needs root)
 //	idle-vm     the processor time and the writes of an idle VM (needs root)
 //	idle-packs  the processor time of an idle node with many packs, against one with none
+//	truth       the five classes against workloads whose changes are known (needs root)
+//	packaging   the bytes and speed of each sensitivity; -cell ext4 shows the effect of the index
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
 //
-// The jobs databases, migration, replay and journal need root and the packages of
-// tests/bench/packages.txt, and keep their database images in build/bench. A run of the first two
-// lasts up to three minutes by default, and databases runs each case once. Their -cell is a regular
-// expression, and -out keeps the other rows.
+// The jobs databases, migration, link-speed, replay and journal need root and the packages of
+// tests/bench/packages.txt, and keep their images in build/bench. A run of the first two lasts up
+// to three minutes by default, and databases runs each case once. For the first three, -cell is a
+// regular expression, and -out keeps the other rows.
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end
 // JOB -->" in FILE.
+//
+// # Other benchmarks
+//
+// docs/benchmarks.md has the tables of the jobs that make bench runs. Run the other jobs and the
+// following commands before and after a change to the code that they measure.
+//
+// Databases at a higher rate or beside busy cores, the life of a VM with ten times the data, and an
+// hour with 400 machines:
+//
+//	go run ./tests/bench -cell '300|busy' databases
+//	go run ./tests/bench -image-mib 5120 life
+//	go run ./tests/bench -seconds 3600 fleet
+//
+// The life of a VM at 100 Mbit/s:
+//
+//	unshare --net go test ./tests/bench/life -bench Life -benchtime 1x -timeout 0 -slow-link
+//
+// A VM's rounds, first copy, write rate and pauses, and the same for a server:
+//
+//	TMPDIR=/dev/shm go test ./tests/system -run - -bench '^BenchmarkVM' -benchtime 3x
+//	go test ./tests/system -v -run TestProtectedServerFigures -server-figures
+//
+// Weir's share of a drill and a failover, and a host's pause during each fault of a pair:
+//
+//	go test ./tests/system -v -run TestRecoveryFigures -recovery-figures small
+//	TMPDIR=/dev/shm go test -v -run '^TestPair$' ./tests/system -pair-rounds=22 -pair-timeout=1s
+//
+// The bytes of a small edit without a local copy, and of catching up after an outage:
+//
+//	go test -v -run TestBytesPerEditedPage ./raftstore
+//	go test -v -run TestOutageCost ./replicate
+//
+// The bytes of a restore, and of a first copy from a seed:
+//
+//	go test -v -run 'TestBytesOnTheLink|TestGuideSeed' ./tests/restore
+//
+// The bytes of a revert and of a second server with the same files, and the downtime of a VM's
+// failback:
+//
+//	go test -v -run 'TestFetchIsCompressed|TestSecondServer|TestFailbackFigures' ./tests/system
+//
+// The lag of a database beside eight first copies, with and without the tags:
+//
+//	TMPDIR=/dev/shm go test ./replicate -run - -bench Importance
+//
+// The speed of indexing and of tagging:
+//
+//	go test ./replicate/codec ./classify -run - -bench 'Scan|Tag$'
+//
+// The accuracy of the tags:
+//
+//	go run ./tests/record build/writes
+//	weir train --judge shipped --judge-seeds 0 --judge-writes build/writes/judge
+//
+// The model against an oracle that tries every option:
+//
+//	weir train --judge shipped
+//
+// Commits, the store, deduplication, standby disks, encryption, and a lookup in the journal of a
+// week:
+//
+//	go test ./raftstore/... -run - -bench .
+//
+// First sync, scattered writes and reads, against an earlier release:
+//
+//	sudo tests/bench/store/rates.sh bin/weir OLD_WEIR IMAGE
+//
+// The commands that compare the space in the store with that of restic and borg:
+//
+//	go doc ./tests/bench/store
 package main

@@ -45,9 +45,6 @@ func carriers(o options) []carrier {
 		{"`zstd -1 -T0`", 0, zstdAt("-1")},
 		{byZstd, 0, zstdAt("-3")},
 		{"`zstd -3`, one core", 1, zstdAt("-3")},
-		{byWeirAtGbit, 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
-		{byNbdcopyGbit, 0, plainCopy},
-		{"100 Mbit/s: Weir", 0, firstSync{o, []string{"--limit", "100Mbit"}, false}.run},
 	}
 }
 
@@ -289,27 +286,4 @@ func diskAlone(ctx context.Context, dir, image string) (t transfer, err error) {
 	t.took, err = time.Since(began), unix.Stat(copied, &st)
 	t.stored = st.Blocks * 512
 	return t, err
-}
-
-// plainCopy is a baseline that copies the image's allocated ranges to a file over NBD at 1 Gbit/s.
-func plainCopy(ctx context.Context, dir, image string) (t transfer, err error) {
-	var st unix.Stat_t
-	disk := filepath.Join(dir, "copy.raw")
-	if err := unix.Stat(image, &st); err != nil {
-		return t, err
-	}
-	if err := errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, st.Size)); err != nil {
-		return t, err
-	}
-
-	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
-		return nbdkit(port, "--filter=rate", "file", disk, "rate=1000000000", "burstiness=0.1")
-	})
-	if err != nil {
-		return t, err
-	}
-
-	began := time.Now()
-	_, err = harness.Run(ctx, "nbdcopy", "--connections=1", "--flush", image, s.uri)
-	return transfer{took: time.Since(began), sent: st.Blocks * 512}, errors.Join(err, s.stop())
 }

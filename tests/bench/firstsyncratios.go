@@ -7,11 +7,9 @@ import (
 
 // The carriers that the ratios compare.
 const (
-	byWeir        = "Weir, all cores"
-	byAdoption    = "Weir, adopted"
-	byZstd        = "`zstd -3 -T0`"
-	byWeirAtGbit  = "1 Gbit/s: Weir"
-	byNbdcopyGbit = "1 Gbit/s: `nbdcopy` to nbdkit"
+	byWeir     = "Weir, all cores"
+	byAdoption = "Weir, adopted"
+	byZstd     = "`zstd -3 -T0`"
 )
 
 // syncRatio is a figure of a first sync, relative to a reference of the same run.
@@ -26,7 +24,6 @@ var syncRatios = []syncRatio{
 	{"processor time of gateway and node ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.processor},
 	{"bytes sent ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.onLink},
 	{"bytes written to the device ÷ the image", "programs", byWeir, "", transfer.atDevice},
-	{"at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "programs", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
 }
 
 func (t transfer) rate() float64     { return 1 / t.took.Seconds() }

@@ -14,13 +14,17 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// imageKind is a kind of disk content for the first sync benchmarks.
+// imageKind is a kind of content that is generated once.
 type imageKind struct {
 	name string
 	make func(ctx context.Context, path string, size int64) error
 }
 
-var imageKinds = []imageKind{{"programs", makePrograms}, {"random", makeRandom}}
+var (
+	programsImage = imageKind{"programs", makePrograms}
+	randomImage   = imageKind{"random", makeRandom}
+	imageKinds    = []imageKind{programsImage, randomImage}
+)
 
 // in returns the image's path in o.images, or in dir if o.images is empty. It creates the image if
 // it does not exist.

@@ -39,14 +39,9 @@ type linkResult struct {
 // their time waiting.
 const linkParallel = 3
 
-// measureLink counts the bytes that this tree, the newest release and two peers send for the same
-// changes of each workload. With -out, it also draws images/link.svg beside that file.
+// measureLink counts the bytes that Weir and two peers send for the same changes of each workload.
+// With -out, it also draws images/link.svg beside that file.
 func measureLink(ctx context.Context, o options) (string, error) {
-	release, err := newestRelease(ctx)
-	if err != nil {
-		return "", err
-	}
-
 	var results []linkResult
 	for _, w := range linkWorkloads {
 		if strings.Contains(w.name, o.cells) {
@@ -61,7 +56,7 @@ func measureLink(ctx context.Context, o options) (string, error) {
 		g.Go(func() error {
 			r := &results[i]
 			for round := range o.rounds {
-				c, err := r.run(ctx, o, release, round == 0 && r.flags == nil) // the variants double the time of a run
+				c, err := r.run(ctx, o, round == 0 && r.flags == nil) // the variants double the time of a run
 				if err != nil {
 					return fmt.Errorf("%s: %w", r.name, err)
 				}
@@ -86,7 +81,7 @@ func measureLink(ctx context.Context, o options) (string, error) {
 
 func linkTables(results []linkResult) string {
 	var peers, modes strings.Builder
-	head(&peers, "workload", "changed, MiB", "Weir, MiB", "÷ changed blocks with zstd", "÷ `patch-from`", "÷ "+releaseName)
+	head(&peers, "workload", "changed, MiB", "Weir, MiB", "÷ changed blocks with zstd", "÷ `patch-from`")
 	head(&modes, "workload, first run", "sent ÷ with a small disk", "without a local copy: sent ÷ with one", "received, MiB", "kept at the source ÷ with one")
 
 	for _, r := range results {
@@ -97,8 +92,7 @@ func linkTables(results []linkResult) string {
 
 		row(&peers, []string{r.name, mib(func(c linkCost) float64 { return c.changed }), mib(func(c linkCost) float64 { return c.full.sent }),
 			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.blocks }),
-			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.patch }),
-			of("%.3f", func(c linkCost) float64 { return c.full.sent / c.released.sent })})
+			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.patch })})
 
 		if c := r.runs[0]; c.variants {
 			fmt.Fprintf(&modes, "| %s | %.2f | %.2f | %.1f | %.3f |\n",

@@ -24,14 +24,13 @@ type linkCost struct {
 	blocks, patch float64 // see imageChange.compressed and patchSize
 
 	full        protectionCost // a VM with a disk of 500 GiB, with a local copy
-	released    protectionCost // the same with the newest release
 	none, small protectionCost // the same VM without a local copy, and a VM with a disk of the file system's size
 	variants    bool           // none and small are measured too
 }
 
 func (c linkCost) String() string {
-	s := fmt.Sprintf("KiB changed %.0f, blocks with zstd %.0f, patch-from %.0f, Weir %.0f, %s %.0f",
-		c.changed/1024, c.blocks/1024, c.patch/1024, c.full.sent/1024, releaseName, c.released.sent/1024)
+	s := fmt.Sprintf("KiB changed %.0f, blocks with zstd %.0f, patch-from %.0f, Weir %.0f",
+		c.changed/1024, c.blocks/1024, c.patch/1024, c.full.sent/1024)
 	if c.variants {
 		s += fmt.Sprintf(", without a copy %.0f, small disk %.0f; kept %.0f and %.0f", c.none.sent/1024, c.small.sent/1024, c.full.kept/1024, c.none.kept/1024)
 	}
@@ -41,9 +40,9 @@ func (c linkCost) String() string {
 // protections returns the protections that the run measures.
 func (c *linkCost) protections() []*protectionCost {
 	if c.variants {
-		return []*protectionCost{&c.full, &c.released, &c.none, &c.small}
+		return []*protectionCost{&c.full, &c.none, &c.small}
 	}
-	return []*protectionCost{&c.full, &c.released}
+	return []*protectionCost{&c.full}
 }
 
 // disks returns the disk size of each VM of the run.
@@ -58,20 +57,18 @@ func (c *linkCost) disks() map[string]string {
 // protectionCost is what one gateway has spent on one VM.
 type protectionCost struct {
 	daemon               *harness.Daemon
-	binary               string
 	vm, size, localCopy  string
 	sent, received, kept float64
 }
 
 // run runs the workload on a file system in the file fs.img. After each step, it writes the changes
 // to the VMs and makes a round.
-func (w linkWorkload) run(ctx context.Context, o options, release string, variants bool) (c linkCost, err error) {
+func (w linkWorkload) run(ctx context.Context, o options, variants bool) (c linkCost, err error) {
 	c = linkCost{
 		variants: variants,
-		full:     protectionCost{binary: o.binary, vm: "large", size: "500G", localCopy: api.LocalCopyFull},
-		released: protectionCost{binary: release, vm: "large", size: "500G", localCopy: api.LocalCopyFull},
-		none:     protectionCost{binary: o.binary, vm: "large", size: "500G", localCopy: api.LocalCopyNone},
-		small:    protectionCost{binary: o.binary, vm: "small", size: wireSize, localCopy: api.LocalCopyFull},
+		full:     protectionCost{vm: "large", size: "500G", localCopy: api.LocalCopyFull},
+		none:     protectionCost{vm: "large", size: "500G", localCopy: api.LocalCopyNone},
+		small:    protectionCost{vm: "small", size: wireSize, localCopy: api.LocalCopyFull},
 	}
 
 	err = withVMBench(o, func(b *vmBench) error {
@@ -152,7 +149,7 @@ func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, 
 	var pids []int
 	for i, p := range c.protections() {
 		var err error
-		if p.daemon, err = b.up(ctx, p.binary, fmt.Sprint("gateway-", i), flags...); err != nil {
+		if p.daemon, err = b.up(ctx, fmt.Sprint("gateway-", i), flags...); err != nil {
 			return err
 		}
 		if err := b.protect(ctx, p.daemon, p.vm, "--local-copy", p.localCopy, "--every", "24h", "--compare-every", rareComparison); err != nil {

@@ -21,8 +21,10 @@ const (
 // the database is shut down and the rest is sent. That is the downtime.
 func migrationJob() databaseJob {
 	job := databaseJob{
-		name:  "migration",
-		turns: true,
+		name: "migration",
+		method: func(o options) string {
+			return fmt.Sprintf("`go run ./tests/bench -seconds %d -rounds %d migration`", o.seconds, o.rounds)
+		},
 		columns: []string{"database", "Weir in all, s", "mirror in all, s", "Weir ÷ mirror",
 			"Weir's downtime, s", "mirror's downtime, s", "Weir's link, MiB", "mirror's link, MiB",
 			"transactions a second with Weir", "with the mirror", "forced cutovers of Weir", "of the mirror"},
@@ -103,13 +105,13 @@ func (m databaseMigration) withMirror(ctx context.Context, o options, dir string
 	}
 	defer func() { err = errors.Join(err, mirror.stop()) }()
 
-	port, err := mirror.serveReplicaThroughTunnel(ctx, o.network)
+	addr, err := mirror.serveReplicaThroughTunnel(ctx, o.network)
 	if err != nil {
 		return r, err
 	}
 
 	return m.measure(ctx, o, migrationTool{
-		start: func(ctx context.Context) (string, error) { return mirror.serveSource(ctx, o, port, "full") },
+		start: func(ctx context.Context) (string, error) { return mirror.serveSource(ctx, o, addr, "full") },
 		awaitReady: func(ctx context.Context) error {
 			return mirror.await(ctx, func(job mirrorJob) bool { return job.Ready })
 		},

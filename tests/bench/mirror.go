@@ -15,10 +15,11 @@ import (
 
 const (
 	mirrorName = "QEMU mirror"
+	nbdPort    = "10809"
 
-	// mirrorPoll is longer than the 100 ms for which an idle mirror job sleeps without updating its
-	// progress.
-	mirrorPoll = 200 * time.Millisecond
+	// mirrorWakes is longer than the 100 ms for which an idle mirror job sleeps without updating
+	// its progress.
+	mirrorWakes = 200 * time.Millisecond
 )
 
 // qemuMirror is a peer that replicates: qemu-storage-daemon exports a file, and mirrors it to
@@ -46,11 +47,11 @@ func (m *qemuMirror) start(ctx context.Context, o options) (uri string, err erro
 	if err := errors.Join(createSparse(m.source, o.export), createSparse(m.replica, o.export)); err != nil {
 		return "", err
 	}
-	replicaPort, err := m.serveReplica(ctx)
+	replicaAddr, err := m.serveReplica(ctx, nil)
 	if err != nil {
 		return "", err
 	}
-	return m.serveSource(ctx, o, replicaPort, "none") // both files are empty, so only new writes need copying
+	return m.serveSource(ctx, o, replicaAddr, "none") // both files are empty, so only new writes need copying
 }
 
 // sourcePID returns the ID of QEMU's process, which is started last.
@@ -67,31 +68,54 @@ func (m *qemuMirror) stop() error {
 	return err
 }
 
-func (m *qemuMirror) serveReplica(ctx context.Context) (port string, err error) {
-	return m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
-}
-
-// serveReplicaThroughTunnel is like serveReplica, but returns the port of a tunnel. For network,
-// see startTunnel.
-func (m *qemuMirror) serveReplicaThroughTunnel(ctx context.Context, network *harness.Network) (port string, err error) {
-	if port, err = m.serveReplica(ctx); err != nil {
-		return "", err
+// serveReplica exports the replica across the link of the network, or on loopback if network is
+// nil.
+func (m *qemuMirror) serveReplica(ctx context.Context, network *harness.Network) (addr string, err error) {
+	if network == nil {
+		port, err := m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
+		return net.JoinHostPort("127.0.0.1", port), err
 	}
-	m.tunnel, err = startTunnel(network, "127.0.0.1:"+port)
+
+	host := network.Address(secondaryMachine)
+	addr = net.JoinHostPort(host, nbdPort)
+	argv := network.On(secondaryMachine, "nbdkit", "--foreground", "--ipaddr="+host, "--port="+nbdPort, "file", m.replica)
+	p, err := startProcess(ctx, mirrorName, addr, argv...)
 	if err != nil {
 		return "", err
 	}
-	return m.tunnel.port, nil
+
+	m.processes = append(m.processes, p)
+	return addr, nil
+}
+
+// serveReplicaThroughTunnel is like serveReplica, but returns the address of a tunnel.
+func (m *qemuMirror) serveReplicaThroughTunnel(ctx context.Context, network *harness.Network) (addr string, err error) {
+	server, err := m.serveReplica(ctx, nil) // only the tunnel crosses the link
+	if err != nil {
+		return "", err
+	}
+
+	m.tunnel, err = startTunnel(network, server)
+	if err != nil {
+		return "", err
+	}
+	return net.JoinHostPort("127.0.0.1", m.tunnel.port), nil
 }
 
 // serveSource exports the source, and starts the mirror job in QEMU's mode sync.
-func (m *qemuMirror) serveSource(ctx context.Context, o options, replicaPort, sync string) (uri string, err error) {
+func (m *qemuMirror) serveSource(ctx context.Context, o options, replicaAddr, sync string) (uri string, err error) {
+	host, replicaPort, err := net.SplitHostPort(replicaAddr)
+	if err != nil {
+		return "", err
+	}
+
 	socket := m.source + ".qmp"
+	server := "server.type=inet,server.host=" + host + ",server.port=" + replicaPort
 	port, err := m.serve(ctx, func(port string) []string {
 		return []string{"qemu-storage-daemon",
 			"--chardev", "socket,id=qmp,server=on,wait=off,path=" + socket, "--monitor", "chardev=qmp",
 			"--blockdev", "driver=file,node-name=source,discard=unmap,filename=" + m.source,
-			"--blockdev", "driver=nbd,node-name=replica,discard=unmap,server.type=inet,server.host=127.0.0.1,server.port=" + replicaPort,
+			"--blockdev", "driver=nbd,node-name=replica,discard=unmap," + server,
 			"--nbd-server", "addr.type=inet,addr.host=127.0.0.1,addr.port=" + port,
 			"--export", fmt.Sprint("type=nbd,id=v,name=v,node-name=source,writable=on,writethrough=", o.writes == "stable")}
 	})
@@ -149,8 +173,8 @@ type mirrorJob struct {
 
 // await polls the job until it has reached a state. The monitor remains usable after ctx has ended.
 func (m *qemuMirror) await(ctx context.Context, reached func(mirrorJob) bool) error {
-	for {
-		if err := sleep(ctx, mirrorPoll); err != nil {
+	for pause := mirrorWakes; ; pause = settlePoll {
+		if err := sleep(ctx, pause); err != nil {
 			return err
 		}
 

@@ -17,10 +17,9 @@ func TestMirrorTurn(t *testing.T) {
 	testenv.Need(t, "nbdkit", "nbdcopy", "qemu-img", "qemu-storage-daemon")
 	const size, written = 8 << 20, 64 << 10
 	dir := t.TempDir()
-	db := recordedDatabase{
+	db := recordedLoad{
 		before: filepath.Join(dir, "before.raw"),
 		after:  filepath.Join(dir, "after.raw"),
-		bytes:  written,
 	}
 
 	if err := makeRandom(t.Context(), db.before, size); err != nil {
@@ -41,7 +40,7 @@ func TestMirrorTurn(t *testing.T) {
 	o := options{export: size, writes: "stable"}
 	err = withTempDir("", func(dir string) error {
 		return withCompressingMirror(t.Context(), o, dir, func(r replicator) error {
-			turn, err := db.turn(t.Context(), o, r)
+			turn, err := db.turn(t.Context(), 0, r)
 			if err != nil {
 				return err
 			}
@@ -50,7 +49,7 @@ func TestMirrorTurn(t *testing.T) {
 			}
 
 			db.writes = nil
-			if _, err := db.turn(t.Context(), o, r); err == nil || !strings.Contains(err.Error(), "mismatch") {
+			if _, err := db.turn(t.Context(), 0, r); err == nil || !strings.Contains(err.Error(), "mismatch") {
 				return errors.Join(errors.New("a turn without the write was not refused for its content"), err)
 			}
 			return nil

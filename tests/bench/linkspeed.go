@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// speedCase is a row of the job "link-speed".
+type speedCase struct {
+	content speedContent
+	mbit    int   // rate of the link in each direction
+	mib     int64 // size of the load
+}
+
+// speedCases are sized so that the peer needs at least ten seconds, and three rounds of all cases
+// take less than half an hour.
+var speedCases = []speedCase{
+	{databaseContent, 10, 100},
+	{databaseContent, 100, 400},
+	{databaseContent, 1000, 800},
+	{programsContent, 10, 64},
+	{programsContent, 100, 640},
+	{programsContent, 1000, 2048},
+	{randomContent, 10, 16},
+	{randomContent, 100, 160},
+	{randomContent, 1000, 2048},
+}
+
+func (c speedCase) link() string { return fmt.Sprint(c.mbit, " Mbit/s") }
+func (c speedCase) name() string { return c.content.name + ", " + c.link() }
+
+// The columns of the job "link-speed" that its chart uses.
+const (
+	weirSecondsColumn = "Weir, s"
+	peerSecondsColumn = "peer, s"
+	speedRatioColumn  = "Weir's rate ÷ the peer's"
+)
+
+// linkSpeedJob measures the time from the first write until the other site has all writes on stable
+// storage. The peer is the faster of QEMU's mirror with and without zstd. Each turn has new servers
+// with stable writes, and fails unless the copy at the other site is right.
+func linkSpeedJob() databaseJob {
+	job := databaseJob{
+		name:   "link-speed",
+		method: func(o options) string { return fmt.Sprintf("`go run ./tests/bench -rounds %d link-speed`", o.rounds) },
+		columns: []string{"case", "written, MB", weirSecondsColumn, peerSecondsColumn, "peer", speedRatioColumn,
+			"Weir's link, MB", "peer's link, MB"},
+	}
+
+	for _, c := range speedCases {
+		job.rows = append(job.rows, databaseRow{name: c.name(), measure: c.measure})
+	}
+	return job
+}
+
+// speedTurn is the result of one contender in one round.
+type speedTurn struct {
+	contender string
+	seconds   float64
+	link      float64 // bytes in both directions, with the packets' headers
+}
+
+func (t speedTurn) getSeconds() float64 { return t.seconds }
+func (t speedTurn) linkMB() float64     { return t.link / 1e6 }
+
+func (c speedCase) measure(ctx context.Context, o options) (figures []string, err error) {
+	o.export = databaseVolumeBytes
+	o.writes = "stable"
+	o.imageMiB = c.mib
+
+	err = c.content.with(ctx, o, func(load recordedLoad) error {
+		weir, peer, err := raceMirrors(o.rounds, func(who contender) (speedTurn, error) {
+			return c.turn(ctx, o, load, who)
+		})
+		if err != nil {
+			return err
+		}
+
+		figures = speedFigures(load.bytes(), weir, peer)
+		return nil
+	})
+	return figures, err
+}
+
+// hopelessFactor is how many times as long as the other mirror a mirror must take in the first
+// round to be left out of the later rounds.
+const hopelessFactor = 1.25
+
+// raceMirrors lets Weir and both mirrors take turns. For each round, it returns Weir's turn and the
+// turn of the faster mirror.
+func raceMirrors(rounds int, turn func(contender) (speedTurn, error)) (weir, peer []speedTurn, err error) {
+	contenders := []contender{compressingMirror, weirContender, plainMirror} // Weir is next to both
+	const compressing, ours, plain = 0, 1, 2
+
+	var first []speedTurn
+	turns, err := takeTurns(rounds, len(contenders), func(i int) (speedTurn, error) {
+		if len(first) < len(contenders) {
+			t, err := turn(contenders[i])
+			first = append(first, t)
+			return t, err
+		}
+
+		best := min(first[compressing].seconds, first[plain].seconds)
+		if i != ours && first[i].seconds > hopelessFactor*best {
+			return speedTurn{seconds: math.Inf(1)}, nil
+		}
+		return turn(contenders[i])
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for round, faster := range turns[compressing] {
+		if other := turns[plain][round]; other.seconds < faster.seconds {
+			faster = other
+		}
+		peer = append(peer, faster)
+	}
+	return turns[ours], peer, nil
+}
+
+// speedFigures returns the cells of a row that follow its name.
+func speedFigures(written float64, weir, peer []speedTurn) []string {
+	name := peer[0].contender
+	if slices.ContainsFunc(peer, func(t speedTurn) bool { return t.contender != name }) {
+		name = "both, by round"
+	}
+
+	return []string{
+		fmt.Sprintf("%.0f", written/1e6),
+		fmt.Sprintf("%.1f", median(each(weir, speedTurn.getSeconds))),
+		fmt.Sprintf("%.1f", median(each(peer, speedTurn.getSeconds))),
+		name,
+		ratio(peer, weir, speedTurn.getSeconds),
+		fmt.Sprintf("%.0f", median(each(weir, speedTurn.linkMB))),
+		fmt.Sprintf("%.0f", median(each(peer, speedTurn.linkMB))),
+	}
+}
+
+// turn sends the load through new servers. The link is limited only for the load, and not for the
+// content that precedes it.
+func (c speedCase) turn(ctx context.Context, o options, load recordedLoad, who contender) (t speedTurn, err error) {
+	err = who.run(ctx, o, func(r replicator) error {
+		if err := load.prepare(ctx, r); err != nil {
+			return err
+		}
+		unix.Sync() // so that the disk has no work left from the preparation, or from the previous turn
+
+		err := withSlowLink(ctx, o, 1000*c.mbit, func(ctx context.Context) (err error) {
+			t, err = timeDelivery(ctx, o, load, r)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return load.compare(ctx, r)
+	})
+	if err != nil {
+		return t, err
+	}
+
+	t.contender = who.name
+	fmt.Fprintf(os.Stderr, "%s: %s: %.2f s, %.1f MB on the link\n", c.name(), who.name, t.seconds, t.linkMB())
+	return t, nil
+}
+
+func timeDelivery(ctx context.Context, o options, load recordedLoad, r replicator) (speedTurn, error) {
+	ctx, cancel := context.WithTimeout(ctx, settleMax)
+	defer cancel()
+
+	before, err := bytesOnLink(ctx, o.network)
+	if err != nil {
+		return speedTurn{}, err
+	}
+
+	began := time.Now()
+	err = r.deliver(ctx, func() error {
+		_, err := load.replayTo(ctx, r.uri)
+		return err
+	})
+	if err != nil {
+		return speedTurn{}, err
+	}
+	took := time.Since(began)
+
+	after, err := bytesOnLink(ctx, o.network)
+	return speedTurn{seconds: took.Seconds(), link: float64(after - before)}, err
+}
