@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestReadmeRepeatsTheGuide checks that the README's commands up to the drill are those of
-// many-machines.md, which tests/packaged runs. The only other commands must be those of the first
+// TestReadmeRepeatsTheGuide checks that the README's commands for two sites are the first three of
+// two-sites.md, which tests/packaged runs. The only other commands must be those of the first
 // migration, which tests/system runs.
 func TestReadmeRepeatsTheGuide(t *testing.T) {
 	read := func(path string, sections ...string) (lines []string) {
@@ -23,8 +23,7 @@ func TestReadmeRepeatsTheGuide(t *testing.T) {
 		return lines
 	}
 
-	want := slices.Concat(read("README.md", "A first migration"),
-		read("docs/guide/many-machines.md", "Set up both hosts", "Protect the machines", "Prove that they start"))
+	want := slices.Concat(read("README.md", "A first migration"), read("docs/guide/two-sites.md")[:3])
 	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("the README has the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,7 +22,8 @@ func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data strin
 	page.Replace("nbd://127.0.0.1/web", nbdURI(d, "web"))
 }
 
-// TestGuideFirstMigration follows README.md: the disk must hold the host's writes.
+// TestGuideFirstMigration follows README.md: the disk must hold the host's writes from
+// before the wipe.
 func TestGuideFirstMigration(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
@@ -31,7 +33,14 @@ func TestGuideFirstMigration(t *testing.T) {
 	page.Replace("$HOME", page.Dir)
 	page.Run("mkdir")
 	upAsShown(t, ctx, page, "weir/data")
-	page.Run("qemu-io")
+
+	page.Run("write -P")
+	page.Run("wait web")
+	second := strings.TrimSpace(page.Run("date"))
+	page.Run("write -z")
+	page.Replace("14:00:05", second)
+	page.Run("restore")
+
 	page.Run("migrate start")
 	page.Run("migrate cutover")
 	page.AwaitAside("$ weir status --check", 0, "weir gateway (gateway and provider): ok", "group main was cut over, and nothing protects its volumes", "…")

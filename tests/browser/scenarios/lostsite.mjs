@@ -86,7 +86,7 @@ await scenario(async () => {
     await photograph("drill report");
     await firstPage("3 machines are protected.");
     const card = await page.locator(".card", { has: page.locator("#machines") }).boundingBox();
-    await page.screenshot({ path: `${facts.shots}/readme.png`, clip: { x: 0, y: 0, width: page.viewportSize().width, height: card.y + card.height + 14 } });
+    await page.screenshot({ path: `${facts.shots}/manual.png`, clip: { x: 0, y: 0, width: page.viewportSize().width, height: card.y + card.height + 14 } });
   });
 
   await step("both hosts are lost", page, async () => {
