@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -25,9 +24,7 @@ func TestServedGroupAtANode(t *testing.T) {
 	}
 
 	site := newSite(t, f)
-	for _, path := range []string{"/", "/machines"} {
-		expectPage(t, site, path, "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
-	}
+	expectPage(t, site, "/", "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
 
 	for _, path := range []string{"/", "/groups", "/groups/g0", "/volumes", "/volumes/v0", "/migrations", "/groups/g0/migration",
 		"/groups/g0/settings", "/groups/g0/points/9990"} {
@@ -50,12 +47,16 @@ func TestServedGroupAtANode(t *testing.T) {
 	}}
 
 	expectPage(t, site, "/failback?machine=home-main", "stops serving volume vm0", "Failback of group home/main", "!he machines", "!>home-main")
+
+	f.change(func(st *api.Status) { st.Failbacks = f.failbacks })
+	expectPage(t, site, "/failback?machine=home-main", `<a href="/failover" aria-current="page">`)
+	expectPage(t, site, "/machines", "!home/main")
 }
 
-// expectNoName fails if a page shows a name outside its commands.
+// expectNoName fails if a page shows a name.
 func expectNoName(t *testing.T, site http.Handler, path, name string) {
 	t.Helper()
-	page := commandElement.ReplaceAllString(get(t, site, path).Body.String(), "")
+	page := get(t, site, path).Body.String()
 	for line := range strings.Lines(tag.ReplaceAllString(page, " ")) {
 		if strings.Contains(line, name) {
 			t.Errorf("%s shows %s: %s", path, name, line)
@@ -63,31 +64,22 @@ func expectNoName(t *testing.T, site http.Handler, path, name string) {
 	}
 }
 
-var commandElement = regexp.MustCompile(`<(pre|code)\b[^<]*`)
-
-// The gateway that serves a group has another name for it, which only its commands use.
+// The gateway that serves a group has another name for it, which only its API uses.
 func TestServedGroupAtItsGateway(t *testing.T) {
 	st := manyGroups(2)
 	st.Role = api.RoleGateway
 	st.Groups[0].Name, st.Groups[0].ServedFor = "home-main", "home/main"
 	st.Volumes[0].Group = "home-main"
 
-	site := newSite(t, &fake{
-		status: st,
-		events: []api.Event{{
-			Level: "info",
-			Group: "home-main",
-			Text:  "group home-main was created",
-		}},
-	})
+	site := newSite(t, &fake{status: st})
 
-	for _, path := range []string{"/", "/events", "/volumes", "/volumes/vm0", "/volumes/vm1", "/groups", "/groups/g0", "/migrations",
+	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/volumes/vm1", "/groups", "/groups/g0", "/migrations",
 		"/groups/g0/migration", "/groups/g0/settings", "/groups/g0/points/9990"} {
 		expectPage(t, site, path, "home/main")
 		expectNoName(t, site, path, "home-main")
 	}
 
-	expectPage(t, site, "/groups/g0", "call it <code>home-main</code>", `data-call="POST /api/v1/groups/home-main/snapshots"`)
+	expectPage(t, site, "/groups/g0", `data-call="POST /api/v1/groups/home-main/snapshots"`)
 }
 
 func TestHomeOffersAFailbackWithoutTheServingGateway(t *testing.T) {
@@ -100,4 +92,75 @@ func TestHomeOffersAFailbackWithoutTheServingGateway(t *testing.T) {
 	expectPage(t, site, path, "If gateway gw2 is lost", "!Fail back without")
 	expectPage(t, site, path+"&lost=1", "Unsent writes are lost.", `value="lost/digest"`, "Fail back without gw2")
 	expectPage(t, newSite(t, &fake{status: st, viewer: Viewer{Role: RoleOperator}}), path+"&lost=1", "!is lost")
+}
+
+// The source's page names the button, and the node's page has it.
+func TestCutoverLeadsToTheButtonThatServes(t *testing.T) {
+	st := manyGroups(1)
+	st.Role = api.RoleGateway
+	st.Groups[0].Moved = true
+	st.Groups[0].Elsewhere = &api.Elsewhere{From: "home/main", Node: "p1"}
+	expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration",
+		"nothing protects its volumes", "in the console of p1", "Serve the volumes", "run on p1", "weir failover home/main --serve")
+
+	st.Role = api.RoleProvider
+	f := &fake{status: st, failovers: []api.Failover{{Name: "home/main", ID: "g0", Gateway: "home", State: api.FailoverMoved}}}
+	expectPage(t, newSite(t, f), "/failover", "cut over from home", `name="serve" value="true"`, `name="group" value="g0"`,
+		"<button>Serve the volumes</button>", "!Fail over and serve")
+
+	st.Groups[0].Elsewhere.Handover = true
+	expectPage(t, newSite(t, f), "/failover", "cut over", "!Serve the volumes")
+}
+
+// The groups of one home gateway have one banner, and one page for their failback.
+func TestServedGatewayAtANode(t *testing.T) {
+	st := manyGroups(2)
+	st.Role = api.RoleProvider
+	f := &fake{status: st}
+	run := api.FailbackRun{FailbackScope: api.FailbackScope{Machine: "home"}, Stage: api.StageHeld}
+	for i, name := range []string{"a", "b"} {
+		g := &st.Groups[i]
+		g.Name, g.Machine = "home-"+name, "home-"+name
+		g.Gateway = &api.GatewayContact{Name: "gw2", Home: "home/" + name, State: api.GatewayHeard}
+		f.machines.Items = append(f.machines.Items, api.MachineStatus{
+			Name:    g.Name,
+			GroupID: g.ID,
+			Away:    true,
+			Home:    api.MachinePlace{Gateway: "home"},
+			Live:    api.MachinePlace{ServedBy: "gw2"},
+		})
+		run.Machines = append(run.Machines, api.FailbackMachine{
+			Name:    g.Name,
+			GroupID: g.ID,
+			Home:    "home",
+			Served:  true,
+			Aliases: []string{"home/" + name},
+			Detach:  []api.HostSteps{{Volume: name, On: "Linux over NBD", Detach: []string{"umount " + name}}},
+		})
+	}
+
+	const path = "/failback?machine=home"
+	site := newSite(t, f)
+	expectPage(t, site, "/", "Gateway home is failed over", `href="`+path+`"`, "!Group home/")
+	expectPage(t, site, path, "Fail back gateway home", "vm0", "vm1", `data-confirm="home"`, "!the machines")
+
+	f.failbacks = []api.FailbackRun{run}
+	expectPage(t, site, path, "Failback of gateway home", "Linux over NBD: a, b", "umount a", "umount b")
+	expectNoName(t, site, path, "home-a")
+}
+
+// The page at home does not send the user away while the failback needs something there.
+func TestFailbackPageAsksForTheHostsAtHome(t *testing.T) {
+	st := manyGroups(1)
+	st.Role = api.RoleGateway
+	st.Volumes[0].GroupID = st.Groups[0].ID
+	st.Volumes[0].Disconnected = []api.AttachedHost{{Volume: "vm0", Name: "192.0.2.1"}}
+	run := api.FailbackRun{
+		FailbackScope: api.FailbackScope{Machine: st.Node},
+		Stage:         api.StageHeld,
+		Machines:      []api.FailbackMachine{{Name: "home-main", GroupID: st.Groups[0].ID, Home: st.Node, Served: true}},
+	}
+
+	site := newSite(t, &fake{status: st, failbacks: []api.FailbackRun{run}})
+	expectPage(t, site, failbackPath(run.FailbackScope), "Authorize failback", "!Nothing more is needed")
 }

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 
@@ -59,30 +58,29 @@ func (t *Table) Volumes() []Volume {
 	return out
 }
 
-// Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the
-// names of the volumes that it updated. It skips a revision that it has already copied, so that a
-// repeated copy does not undo a later Set. Rules that were never set (revision 0) replace nothing,
-// because an older gateway takes over a group without its rules. After ErrRule, nothing has
-// changed.
-func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
+// copyRules stores a gateway's rules for the clones of a group, as durably as Set. It returns the
+// names of the volumes that it updated, and the sessions that it has disconnected. It skips a
+// revision that it has already copied, so that a repeated copy does not undo a later Set. Rules that
+// were never set (revision 0) replace nothing, because an older gateway takes over a group without
+// its rules. After ErrRule, nothing has changed.
+func (t *Table) copyRules(group, gateway ident.UUID, volumes []Volume) (changed []string, cut []uint64, _ error) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
+
 	news, err := t.newsLocked(group, gateway, volumes)
-	if err == nil && len(news) > 0 {
-		err = t.writeCopiesLocked(group, news)
+	if err != nil || len(news) == 0 {
+		return nil, nil, err
+	}
+	if err := t.writeCopiesLocked(group, news); err != nil {
+		return nil, nil, err
 	}
 
-	if err != nil {
-		t.mu.Unlock()
-		return nil, err
-	}
-
-	var cut []uint64
 	for _, key := range sortedIDs(news) {
 		rec := news[key]
-		changed, cut = append(changed, rec.name), append(cut, t.disconnectLocked(key, &rec.rules)...)
+		changed = append(changed, rec.name)
+		cut = append(cut, t.disconnectLocked(key, &rec.rules)...)
 	}
-	t.mu.Unlock()
-	return changed, t.waitForEnd(ctx, cut)
+	return changed, cut, nil
 }
 
 // writeCopiesLocked writes only one file, so that a failure changes nothing.

@@ -3,6 +3,7 @@ package failbackservice
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -40,7 +41,15 @@ func (s standbyVolumes) describe(groupID string, result *failback.Result) {
 	if err != nil {
 		return
 	}
-	result.Hosts = hostsOf(g)
+
+	hosts := g.Hosts()
+	result.Hosts = api.DescribeHosts(hosts)
+	for _, h := range hosts {
+		if h.Protocol == api.ProtocolNBD && !slices.Contains(result.NBD, h.Volume) {
+			result.NBD = append(result.NBD, h.Volume)
+		}
+	}
+
 	for _, v := range g.Path.Volumes() {
 		if v.Image() != "" {
 			result.Adopted = append(result.Adopted, v.Image())
@@ -56,6 +65,12 @@ func (s standbyVolumes) Round(ctx context.Context, p failback.Permit) (api.Point
 	if g.Moved() {
 		return describe.Point(g.Path.Ledger().Committed), nil
 	}
+
+	// A node that cannot store the rules holds the failback up while the hosts are still working.
+	if err := g.AccessSender.Resend(ctx); err != nil {
+		return api.Point{}, err
+	}
+
 	point, err := g.SealAndCommit(ctx)
 	return describe.Point(point), err
 }
@@ -80,7 +95,7 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 			if err == nil {
 				unguard = release
 				report(api.Progress{})
-				return nil
+				return g.AccessSender.Resend(ctx) // the home gateway loads the rules from the nodes
 			}
 			report(api.Progress{Waiting: api.CauseAndAdvice(err)})
 			if err := backoff.Sleep(ctx, daemon.StartPoll); err != nil {

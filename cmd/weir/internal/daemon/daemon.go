@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/lab/demo"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
@@ -40,7 +41,7 @@ func (f *daemonFlags) common(c *cobra.Command) {
 	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies whose X-Forwarded-For header is trusted")
 	p.StringVar(&f.flags.Certs, "certs", "", "`DIR` with ca.crt, node.crt, node.key (default DATA/certs)")
 	p.Var(&f.flags.Memory, "memory", "memory limit of the daemon; 0 means a quarter of the computer's or container's memory")
-	p.BoolVarP(&f.verbose, "verbose", "v", false, "log debug messages")
+	p.BoolVarP(&f.verbose, "verbose", "v", false, "log debug messages too; at a terminal, weir up otherwise logs only warnings and errors")
 }
 
 func (f *daemonFlags) gateway(c *cobra.Command) {
@@ -162,14 +163,22 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 		return err
 	}
 
-	level := slog.LevelInfo
-	if f.verbose {
-		level = slog.LevelDebug
-	}
-
+	level := logLevel(role, f.verbose, cli.AtTerminal(c))
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
 	ready := func(r appliance.Ready) { announce(c.OutOrStdout(), role, cfg, r) }
 	return appliance.Run(c.Context(), role, cfg, log, ready)
+}
+
+// logLevel returns the lowest level that a daemon logs. Somebody who tries weir up at a terminal
+// needs its addresses and its warnings, which the routine messages would hide.
+func logLevel(role api.Role, verbose, atTerminal bool) slog.Level {
+	switch {
+	case verbose:
+		return slog.LevelDebug
+	case role == api.RoleAll && atTerminal:
+		return slog.LevelWarn
+	}
+	return slog.LevelInfo
 }
 
 // announce prints the data directory and the addresses of a daemon that is ready.
@@ -282,10 +291,11 @@ func DemoCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Demonstrate replication from a volume to a standby disk, on this computer",
-		Long: "Starts a gateway and a provider node on loopback, in a temporary directory. The demo writes a file system and typical\n" +
-			"changes through NBD, reads them through iSCSI, waits for the standby disk, and compares it with the volume byte by byte.\n" +
-			"The exit code is 6 if anything differs.",
+		Short: "Replicate a volume, restore an earlier second and cut over, on this computer",
+		Long: "Starts a gateway and a provider node on loopback, in a temporary directory. The demo has three parts:\n" +
+			"it replicates typical changes of a file system to a standby disk, goes back to the second before a\n" +
+			"deletion, and cuts over to the standby disk. After each part, it compares the result with the written\n" +
+			"data, byte by byte. The exit code is 6 if anything differs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {

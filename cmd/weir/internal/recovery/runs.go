@@ -144,17 +144,20 @@ func showRun(p *output.Printer, run api.Run) {
 	_ = runreport.Text(&text, run) // writing to memory cannot fail
 	printLines(p, text.String())
 
-	var volumes []api.ServedVolume
+	var groups []api.Served
 	for _, m := range run.Machines {
-		if m.Served != nil {
-			volumes = append(volumes, m.Served.Volumes...)
+		if m.Served != nil && len(m.Served.Volumes) > 0 {
+			groups = append(groups, *m.Served)
 		}
 	}
 
-	if len(volumes) > 0 {
+	if len(groups) > 0 {
 		p.Line("")
-		showHostSteps(p, volumes)
-		render.Advice(p, "", api.Step("to come home later, run on node "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
+		showHostSteps(p, groups)
+		if run.Kind != api.RunMove {
+			showSecretSteps(p, groups)
+		}
+		render.Advice(p, "", api.Step("to come home later, run on "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
 	}
 }
 
@@ -247,7 +250,7 @@ func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 			}
 
 			return followRun(c, r, d, calls.CutoverPlan, in, time.Time{}, func(run api.Run) string {
-				details := api.Step("for the checks and screenshots, run on node "+run.Node, "weir recovery report "+shell.Word(run.Plan))
+				details := api.Step("for the checks and screenshots, run on "+run.Node, "weir recovery report "+shell.Word(run.Plan))
 				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
 				if run.Result == api.ResultCancelled || slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Point.Digest == "" }) {
 					return api.Step("not all machines were moved. Remove the cause, and repeat the command to move the others", repeat)

@@ -31,7 +31,7 @@ func showConsoles(p *output.Printer, command string, consoles []setup.Console) {
 
 		if !c.HasUsers {
 			p.Line("To create its first user:")
-			p.Line("  weir user add admin --role admin --data %s", shell.Word(c.Service.Data()))
+			p.Line("  weir user add admin --role admin --service %s", shell.Word(string(c.Service)))
 		}
 	}
 
