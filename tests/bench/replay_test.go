@@ -48,9 +48,9 @@ func TestMirrorTurn(t *testing.T) {
 				t.Errorf("the turn has the figures %+v", turn)
 			}
 
-			db.writes = nil
+			db.writes[0].data = bytes.Repeat([]byte("bad "), written/4)
 			if _, err := db.turn(t.Context(), 0, r); err == nil || !strings.Contains(err.Error(), "mismatch") {
-				return errors.Join(errors.New("a turn without the write was not refused for its content"), err)
+				return errors.Join(errors.New("a turn with another write was not refused for its content"), err)
 			}
 			return nil
 		})
