@@ -22,7 +22,7 @@ const ReconnectAction = "check the provider nodes and the link; replication resu
 // LeaderUnreachableAction is the advice for a gateway that can reach provider nodes, but not their
 // leader.
 var LeaderUnreachableAction = Step("check the route and the firewall between this gateway and that node; "+
-	"to resume replication meanwhile, run this on a node", "weir cluster transfer")
+	"to resume replication meanwhile, run on a provider node", "weir cluster transfer")
 
 // OutageAction is the former wording of ReconnectAction.
 //

@@ -133,7 +133,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 		done <- err
 	}()
 
-	s.shows(s.p1, "failback ds --status", "-T "+strings.Split(home, "/")[3]+" --logout")
+	s.shows(s.p1, "failback ds --status", "detach_iscsi /mnt/ds "+strings.Split(home, "/")[3])
 	s.must(away.Logout())
 	s.must(<-done)
 	s.holds(home, 2)

@@ -50,7 +50,7 @@ func onGateway(g api.Group) string {
 	if g.Gateway == nil {
 		return ""
 	}
-	return ", run on gateway " + g.Gateway.Name
+	return ", run on " + g.Gateway.Name
 }
 
 // subject names the machine, or the group if it holds attached volumes.

@@ -25,6 +25,6 @@ func (j *judgement) checkClock() {
 		effect: effect{severity: api.SeverityNotice},
 		text: fmt.Sprintf("the clock of gateway %s is %s %s the cluster's; its recovery points get the cluster's time%s",
 			j.Cluster.GetGatewayName(), ahead.Abs(), direction, exception),
-		action: api.Step("synchronise the clocks; to find the wrong one, run at the gateway and at each node", "timedatectl"),
+		action: api.Step("synchronise the clocks; to find the wrong one, run on the gateway and on each node", "timedatectl"),
 	})
 }

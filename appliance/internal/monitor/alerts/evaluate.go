@@ -164,7 +164,7 @@ func observeRecovery(g api.Group) (out []Observation) {
 		out = append(out, unknownValue(api.RuleLag, subject))
 	default:
 		out = append(out, newObservation(api.RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
-			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))))
+			api.Step("to see what slows it down, run on "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))))
 	}
 
 	return out

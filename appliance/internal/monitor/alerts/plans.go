@@ -20,7 +20,7 @@ func ObservePlans(st *api.Status) (out []Observation) {
 		if problems := p.Readiness.Problems; len(problems) > 0 {
 			cause := cmp.Or(p.Readiness.Cause, legacytext.PlanCause(problems[0]))
 			out = append(out, newObservation(api.RulePlanNotReady, p.Name, 1, fmt.Sprintf("recovery plan %s is %s: %s", p.Name, p.Readiness.Text(), cause),
-				api.Step("remove the cause, then run on node "+p.Node, "weir recovery check "+quotedName)))
+				api.Step("remove the cause, then run on "+p.Node, "weir recovery check "+quotedName)))
 		}
 
 		if d := p.LastDrill; d != nil && (d.Result == api.ResultFailed || d.Late()) {

@@ -133,7 +133,7 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 		case len(describe.StandbyGateways(st, node)) == 0:
 			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
 		case time.Since(began) > adoptionWait:
-			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt"))
+			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run on the VM's host", "weir protect vm DOMAIN --adopt"))
 		case !readable:
 			var err error
 			if readable, err = n.useFilledDisks(ctx, g.GetMachine().GetLive()); err != nil { // a running VM does not need it

@@ -224,7 +224,7 @@ func (v *serving) fitToNewest() error {
 
 	for _, d := range unused {
 		v.warn("Volume %s was deleted after that point, and is not served. %s", d.GetVolume(),
-			api.Step("To serve it as a new volume, run on gateway "+v.result.Gateway,
+			api.Step("To serve it as a new volume, run on "+v.result.Gateway,
 				shell.Join("weir", "volume", "create", d.GetVolume(), "--adopt", d.GetPath(), "--group", v.plan.ID)))
 	}
 

@@ -25,18 +25,19 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 	case g == nil:
 		return serveorder.Reply{Progress: cmp.Or(status.Health.Progress, &api.Progress{What: status.Health.Reason})}, nil
 	case g.Diverged.Get() != nil:
-		return reply, api.Advise(fmt.Errorf("its group %s is read-only", g.Name), "%s", api.Step("to see why, run on that gateway", "weir events"))
+		return reply, api.Advise(fmt.Errorf("its group %s is read-only", g.Name), "%s",
+			api.Step("to see why, run on "+a.Proc.CertName, "weir events"))
 	case entry.Record.Get().Arrival.Restored:
 		return serveorder.Reply{Progress: &api.Progress{What: "loading the access rules from the nodes"}}, nil
 	}
 
 	g.Settings.RefreshMode()
 	served := &api.Served{Group: g.Name}
-	warn := func(format string, args ...any) {
-		served.Warnings = append(served.Warnings, fmt.Sprintf(format, args...))
+	warn := func(text, command string) {
+		served.Warnings = append(served.Warnings, api.Step(text, command))
 	}
 
-	there := "run on gateway " + a.Proc.CertName + ": "
+	there := ", run on " + a.Proc.CertName
 	at := targetname.ForHosts(a.Proc.Addresses(), "")
 	for _, v := range g.Path.Volumes() {
 		access, err := a.Frontends.Access(ctx, v.Name())
@@ -44,15 +45,15 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 			return reply, err
 		}
 		if text, action := api.Exposure(v.Name(), access, at); text != "" {
-			warn("Note that %s. To restrict it, %s", text, there+action)
+			warn("Note that "+text+". To restrict it"+there, action)
 		}
 
 		if access.LocalOnly {
-			warn("The access rules of volume %s are not known, so other computers are refused. To set them, %s",
-				v.Name(), there+"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")
+			warn("The access rules of volume "+v.Name()+" are not known, so other computers are refused. To set them"+there,
+				"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")
 		} else if len(access.Hosts)+len(access.Initiators) > 0 {
-			warn("Volume %s admits only the hosts that it admitted at home. To see them, %s",
-				v.Name(), there+"weir volume access show "+shell.Word(v.Name()))
+			warn("Volume "+v.Name()+" admits only the hosts that it admitted at home. To see them"+there,
+				"weir volume access show "+shell.Word(v.Name()))
 		}
 
 		served.Volumes = append(served.Volumes, api.ServedVolume{
@@ -65,10 +66,11 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 	}
 
 	if entry.Record.Get().Act == group.ActOverwrite {
-		warn("The next recovery point follows when the gateway has read the disks once. To see the progress, %s",
-			there+"weir group show "+shell.Word(g.Name))
+		warn("The next recovery point follows when the gateway has read the disks once. To see the progress"+there,
+			"weir group list")
 		if status.Mode.Mode == api.ModeSync {
-			warn("Until then, mode sync is degraded: flushes are acknowledged before the provider has their data.")
+			served.Warnings = append(served.Warnings,
+				"Until then, mode sync is degraded: flushes are acknowledged before the provider has their data.")
 		}
 	}
 
