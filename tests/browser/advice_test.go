@@ -33,9 +33,10 @@ func newConsoles(t *testing.T, ctx context.Context, daemons map[string]*harness.
 // servesFailovers permits the steps for released disks, which the node's page shows for a group
 // between its failover and the moment at which a gateway serves it.
 func (c *consoles) servesFailovers() {
-	for _, pattern := range []string{"weir migrate domain --failover *", "weir failover */* --serve", "weir group takeover *"} {
-		c.Transient(pattern, "the group is about to be served")
-	}
+	const reason = "the group is about to be served"
+	c.Transient("weir migrate domain --failover *", reason)
+	c.Transient("weir failover */* --serve", reason)
+	c.Transient("weir group takeover *", reason)
 }
 
 // handle records the commands that a line offers, or runs the one that it asks for.

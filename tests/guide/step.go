@@ -16,7 +16,8 @@ type step struct {
 }
 
 var (
-	namedComputer     = regexp.MustCompile(`(?i)\brun (?:this |this line )?on (?:gateway |node )?(.+?)(?: before |[,;:]|\.(?: |$)|$)`)
+	namedComputer = regexp.MustCompile(`(?i)\brun (?:this |this line )?on (?:gateway |node )?` +
+		`(.+?)(?: before |[,;:]|\.(?: |$)|$)`)
 	commandInSentence = regexp.MustCompile(`(?i)(?:\b(?:run|with|use|see|try)|:) +weir [a-z]`)
 	statusHeading     = regexp.MustCompile(`^weir \S+ \(\w+\): `)
 	placeholder       = regexp.MustCompile(`(^|[ =@/:])[A-Z][A-Z_]+($|[ =@/:])|/path/to/`)
