@@ -24,7 +24,7 @@ func TestProtectionFollowsMigration(t *testing.T) {
 	s.weir(s.a.gateway, "snapshot", "schedule", "set", "nightly", "--group", "web", "--at", "02:00", "--expire", "14d")
 	s.migrate(s.a, s.b, true)
 	s.refused(s.b.gateway, "that this gateway may adopt", s.protect(s.b, "web", "--adopt")...)
-	s.refused(s.b.gateway, "at a provider node", "cluster", "site", "home", "a", "b")
+	s.refused(s.b.gateway, "on a provider node", "cluster", "site", "home", "a", "b")
 	s.join()
 	s.checkAdopted(s.b)
 	s.awaitDropped(s.a)

@@ -53,7 +53,7 @@ func (s *site) awaitHealthy() {
 //weir:extra
 func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 	s := newSite(t)
-	s.refused(s.a.gateway, "at a provider node", "cluster", "defaults", "--keep-last", "1")
+	s.refused(s.a.gateway, "on a provider node", "cluster", "defaults", "--keep-last", "1")
 	s.refused(s.node, "has no directory", "cluster", "defaults", "--standby", s.path("missing"))
 	s.weir(s.node, "cluster", "defaults", "--keep-daily", "1", "--dry-run")
 	s.prints("every point", s.weir(s.node, "snapshot", "retention", "web"))
@@ -130,7 +130,7 @@ func TestRetireAndCancel(t *testing.T) {
 	s.weir(s.node, "cluster", "retention", "7")
 	s.weir(s.node, "cluster", "defaults", "--standby", s.path("standby"))
 	s.awaitHealthy()
-	s.refused(s.a.gateway, "at a provider node", "machine", "retire", "web", "--yes")
+	s.refused(s.a.gateway, "on a provider node", "machine", "retire", "web", "--yes")
 	s.refused(s.node, "locked for 7 days", "machine", "retire", "web", "--keep", "1", "--yes")
 	s.refused(s.node, "add --yes", "machine", "retire", "web")
 

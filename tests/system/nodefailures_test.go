@@ -215,7 +215,7 @@ func (m *machinePark) loseNode() {
 	m.moveDisk("p2")
 	m.boot("p3", "provider", "--listen", m.listen["p3"])
 	m.AwaitAside("p3$ weir status", 0, "weir p3 (provider): failed", "node p3 was removed from its cluster: …",
-		"do: stop it; to use the machine again, empty its data directory …", "…")
+		"do: stop it; to use the computer again, empty its data directory …", "…")
 	m.must(m.daemons["p3"].Stop())
 	m.at("p3").Aside("p3$ rm -r /var/lib/weir/*", 0)
 	m.join("p3", "p1")

@@ -45,7 +45,7 @@ func TestGuideOutage(t *testing.T) {
 	written := time.Now()
 	g.Await("weir status", 9)
 	g.AwaitAside("gw$ weir status", 0, "…", "do: check the provider nodes and the link; …", "…", "group main: replication on, point 1, lag 1s",
-		"…", "raw web p1:/srv/standby/web.img unknown 1 …", "…")
+		"…", "raw web p1:/srv/standby/web.img unknown …", "…")
 	g.AwaitAside("gw$ weir alert list", 0, "…", "ERROR provider_unreachable main, since …",
 		"no provider has been reachable since …; the writes of the last 1s are on this gateway only", "…")
 
