@@ -13,6 +13,7 @@ import (
 // banners is the top of the overview and of a group's page.
 type banners struct {
 	Situation *situation
+	Moves     []moveBanner
 	Served    []servedGroup
 	Summary   stateLabel // shown if its text is set
 	Notices   []banner
@@ -59,11 +60,14 @@ func systemBanners(st api.Status) banners {
 	}
 
 	out := bannersOf(h, st.Alerts)
+	out.addMoves(st)
+
 	switch {
 	case h.State == api.HealthStarting:
 		out.Summary = stateLabel{Mark: "busy", Text: "Starting: " + h.Reason}
 	case h.State == api.HealthStopping:
 		out.Summary = stateLabel{Mark: "busy", Text: "Shutting down"}
+	case len(out.Moves) > 0:
 	case len(out.Notices) == 0 && len(st.Volumes) == 0:
 		out.Summary = stateLabel{Mark: "ok", Text: "Weir is running. Nothing is protected yet."}
 	case len(out.Notices) == 0:
@@ -86,8 +90,7 @@ func joinByHome(groups []servedGroup) (joined []servedGroup) {
 		}
 
 		all := &joined[i]
-		all.Name = g.home
-		all.Several = true
+		all.titles = slices.Concat(all.titles, g.titles)
 		all.Planned = all.Planned && g.Planned
 		all.Volumes = slices.Concat(all.Volumes, g.Volumes)
 		if !all.Running {
@@ -101,10 +104,18 @@ func joinByHome(groups []servedGroup) (joined []servedGroup) {
 // readiness says how much protection the groups have, when none has a problem.
 func readiness(groups []api.Group) (text string) {
 	count := map[string]int{}
+	moved := 0
 	for _, g := range groups {
-		count[g.Recovery.State]++
+		if g.Elsewhere != nil {
+			moved++
+		} else {
+			count[g.Recovery.State]++
+		}
 	}
 
+	if moved > 0 {
+		text += " " + english.Plural(moved, "group has", "groups have") + " moved to another site."
+	}
 	if n := count[api.RecoveryPointsOnly]; n > 0 {
 		text += " " + english.Plural(n, "group has", "groups have") + " recovery points, but no standby disks."
 	}

@@ -219,7 +219,7 @@ func machinesParts(ctx context.Context, v *visit) ([]part, error) {
 	top, busy := in.banners(v.status).withServed(v.servedGroups()), activityOf(v.status, "")
 	busy.Failbacks = slices.DeleteFunc(busy.Failbacks, api.FailbackRun.OnlyVolumes)
 	if v.scope().StartsWithVolumes() { // otherwise this is the first page, which must report them
-		top.Served = nil
+		top.Served, top.Moves = nil, nil
 	}
 
 	if s := top.Situation; s != nil { // its button leads to the same page

@@ -23,10 +23,35 @@ type servedGroup struct {
 	Failback api.FailbackScope
 	Running  bool // that failback is in progress
 
-	Several bool // it stands for several groups of the gateway Name
+	Related []api.Alert // the problems that its banner accounts for
 
-	home    string // the gateway
-	machine string // the name of its record in the cluster
+	titles  []string // of the groups that it stands for
+	partial bool     // the home gateway has other volumes, which this site does not serve
+	home    string   // the gateway
+	machine string   // the name of its record in the cluster
+}
+
+// Heading returns the first sentence of the banner.
+func (g servedGroup) Heading() string {
+	singular, plural, state := "is", "are", "failed over to this site"
+	if g.Running {
+		state = "failing back"
+	} else if g.Planned {
+		singular, plural, state = "was", "were", "moved to this site"
+	}
+
+	if len(g.titles) > 1 && !g.partial {
+		return "Gateway " + g.home + " " + singular + " " + state + "."
+	}
+	return groupsSubject(g.titles, singular, plural) + " " + state + "."
+}
+
+// hasUnservedVolumes reports, at a node, whether a gateway still has a group with volumes, or has
+// cut one over that no other gateway serves.
+func hasUnservedVolumes(st api.Status, gateway string) bool {
+	return slices.ContainsFunc(st.Groups, func(g api.Group) bool {
+		return g.Gateway != nil && g.Gateway.Name == gateway && !g.Gateway.Retired && len(g.Volumes) > 0
+	})
 }
 
 // servedGroups returns, at a node, the groups that are served away from their home.
@@ -50,6 +75,8 @@ func (v *visit) servedGroups() (out []servedGroup) {
 			Since:    m.Live.Since,
 			Planned:  m.Live.Planned,
 			Failback: api.FailbackScope{Machine: m.Name},
+			titles:   []string{g.Title()},
+			partial:  hasUnservedVolumes(v.status, m.Home.Gateway),
 			home:     m.Home.Gateway,
 			machine:  m.Name,
 		}
@@ -75,7 +102,17 @@ func (b banners) withServed(groups []servedGroup) banners {
 		b.Served = slices.DeleteFunc(groups, func(g servedGroup) bool { return slices.Contains(s.Machines, g.machine) })
 	}
 
+	if b.Situation == nil { // a failback has its own banner
+		b.Served = slices.DeleteFunc(slices.Clone(groups), func(g servedGroup) bool { return g.Running })
+	}
+
 	b.Served = joinByHome(b.Served)
+	for i, g := range b.Served {
+		b.Served[i].Related = b.takeNotices(func(a api.Alert) bool {
+			return a.Rule == api.RuleReadOnly && slices.Contains(g.titles, a.Subject)
+		})
+	}
+
 	if len(groups) > 0 && b.Summary.Mark == "ok" {
 		b.Summary = stateLabel{}
 	}

@@ -164,3 +164,98 @@ func TestFailbackPageAsksForTheHostsAtHome(t *testing.T) {
 	site := newSite(t, &fake{status: st, failbacks: []api.FailbackRun{run}})
 	expectPage(t, site, failbackPath(run.FailbackScope), "Authorize failback", "!Nothing more is needed")
 }
+
+// expectOneBanner is expectPage for a first page that must have exactly one banner.
+func expectOneBanner(t *testing.T, f *fake, texts ...string) {
+	t.Helper()
+	site := newSite(t, f)
+	expectPage(t, site, "/overview", append(texts, "!No problems")...)
+	if page := get(t, site, "/overview").Body.String(); strings.Count(page, `class="health `) != 1 {
+		t.Errorf("want one banner:\n%s", page)
+	}
+}
+
+// twoServedGroups returns a node whose site serves the groups a and b of gateway home, which
+// reports them as read-only.
+func twoServedGroups() *fake {
+	f := &fake{status: manyGroups(2)}
+	f.status.Role = api.RoleProvider
+	for i, name := range []string{"home/a", "home/b"} {
+		g := &f.status.Groups[i]
+		g.Gateway = &api.GatewayContact{Name: "gw2", Home: name, State: api.GatewayHeard}
+		f.status.Alerts = append(f.status.Alerts, api.Alert{Rule: api.RuleReadOnly, Subject: name, Text: "home reports"})
+		f.machines.Items = append(f.machines.Items, api.MachineStatus{
+			Name:    g.ID,
+			GroupID: g.ID,
+			Away:    true,
+			Home:    api.MachinePlace{Gateway: "home"},
+			Live:    api.MachinePlace{ServedBy: "gw2"},
+		})
+	}
+	return f
+}
+
+func TestOneBannerHasTheNextStepOfAFailback(t *testing.T) {
+	waiting := api.FailbackRun{
+		FailbackScope: api.FailbackScope{Machine: "home"},
+		Stage:         api.StageWaiting,
+		WaitsFor:      []string{"home"},
+		Action:        api.Step("to authorize the failback, run on home", "weir failback home"),
+		Machines: []api.FailbackMachine{
+			{Name: "home-a", GroupID: "g0", Home: "home", Served: true},
+			{Name: "home-b", GroupID: "g1", Home: "home", Served: true},
+		},
+	}
+	held := waiting
+	held.Stage, held.WaitsFor, held.Action = api.StageHeld, nil, api.Step("to move them, run on p1", "weir failback home")
+
+	expectOneBanner(t, twoServedGroups(), "Gateway home is failed over to this site")
+	for want, run := range map[string]api.FailbackRun{"run on home": waiting, "run on p1": held} {
+		afterCutover := &fake{status: manyGroups(2)}
+		afterFailover := &fake{status: manyGroups(2)}
+		readOnly := api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Reason: "read-only", Action: "start a failback"}
+		afterFailover.status.Health = readOnly
+		afterFailover.status.Groups[0].Health = readOnly
+
+		for _, f := range []*fake{twoServedGroups(), afterCutover, afterFailover} {
+			f.status.Failbacks = []api.FailbackRun{run}
+			expectOneBanner(t, f, "Gateway home is failing back", want, ">weir failback home</pre>")
+		}
+	}
+
+	// A fault of the gateway that serves the volumes is no consequence of the failback.
+	f := twoServedGroups()
+	f.status.Failbacks = []api.FailbackRun{held}
+	f.status.Alerts = []api.Alert{{Rule: api.RuleReadOnly, Subject: "gw2/a", Text: "its disk fails", Action: "check the disk"}}
+	expectPage(t, newSite(t, f), "/overview", "is failing back", "check the disk")
+}
+
+func TestBannerNamesTheGroupsOfAGatewayThatHasOthers(t *testing.T) {
+	f := twoServedGroups()
+	left := manyGroups(3).Groups[2]
+	left.Gateway = &api.GatewayContact{Name: "home", State: api.GatewayHeard}
+	f.status.Groups = append(f.status.Groups, left)
+	expectOneBanner(t, f, "Groups home/a, home/b are failed over to this site")
+}
+
+func TestFirstPageReportsCutoversThatNothingServes(t *testing.T) {
+	f := &fake{status: manyGroups(3)}
+	f.status.Role = api.RoleGateway
+	for i, name := range []string{"a", "b"} {
+		g := &f.status.Groups[i]
+		g.Name, g.Moved = name, true
+		g.Elsewhere = &api.Elsewhere{From: "home/" + name, Node: "p1"}
+		g.Recovery = api.Recovery{
+			State:    api.RecoveryUnprotected,
+			Rule:     api.RuleUnprotected,
+			Problems: []api.RecoveryProblem{{Severity: api.SeverityWarning, Rule: api.RuleUnprotected}},
+		}
+	}
+
+	want := []string{"Groups a, b have moved", "Nothing protects volumes vm0, vm1", "run on p1",
+		"weir failover home/a --serve", "weir failover home/b --serve", "weir migrate close b"}
+	expectOneBanner(t, f, want...)
+
+	f.status.Alerts = []api.Alert{{Rule: api.RuleUnprotected, Subject: "a", Text: "it was cut over"}}
+	expectOneBanner(t, f, want...)
+}

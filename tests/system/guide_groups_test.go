@@ -27,7 +27,7 @@ func TestGuideGroups(t *testing.T) {
 	qemuBlock(t, ctx, "write", nbdURI(first, "box"), 0, 7)
 	page.Aside("gw$ weir group mode sync shop", 0, "mode sync a flush waits for its commit")
 	weir(t, ctx, first, "migrate", "start", "mail", "--handover")
-	page.AwaitAside("gw$ weir group list", 0, "3 groups; …", "GROUP STATE LAG VOLUMES OLDEST STANDBY WHY", "mail moving …", "…")
+	page.AwaitAside("gw$ weir group list", 0, "2 groups; …", "GROUP STATE LAG VOLUMES OLDEST STANDBY WHY", "mail moving …", "…")
 	weir(t, ctx, first, "group", "weight", "300", "shop")
 	weir(t, ctx, first, "migrate", "cutover", "mail")
 	page.On("p1", s.provider.Data)

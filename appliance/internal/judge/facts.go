@@ -94,6 +94,10 @@ func AllFromCluster(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time)
 			continue // the empty group that a restore has replaced
 		}
 		f.Disks, f.GatewayDisks = disksOf[string(g.GetGroup())], gatewayDisks[g.GetGatewayName()]
+		if e, nodes := f.Group.Elsewhere, st.GetNodes(); e != nil && !e.Handover && len(nodes) == 1 {
+			e.Node = cmp.Or(e.Node, nodes[0].GetName()) // the cluster does not record the node of every cutover
+		}
+
 		f.ReturnsWithOthers = describe.ReturnsWithOthers(st.GetGroups(), g)
 		f.DisksUnknown = slices.ContainsFunc(f.Disks, func(d *rpc.DiskStatus) bool { return d.GetState() == api.DiskUnknown })
 		all = append(all, f)

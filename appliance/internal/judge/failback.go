@@ -26,8 +26,13 @@ func (j *judgement) checkFailback() {
 // no alert.
 func (j *judgement) checkServed() {
 	if describe.Served(j.Cluster) && j.Group.Elsewhere == nil && j.Operation.Name == "" {
+		purpose := "to bring it home"
+		if j.ReturnsWithOthers {
+			purpose = "to bring all volumes of " + describe.HomeGateway(j.Cluster) + " home"
+		}
+
 		j.report(effect{severity: api.SeverityNotice}, api.RuleMachine,
 			"gateway "+j.Cluster.GetGatewayName()+" serves group "+describe.HomeName(j.Cluster)+" at the standby site",
-			api.Step("to bring it home, run on "+j.out.Live.Where(), j.recoveryCommand("failback")))
+			api.Step(purpose+", run on "+j.out.Live.Where(), j.recoveryCommand("failback")))
 	}
 }

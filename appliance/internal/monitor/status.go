@@ -109,6 +109,7 @@ func (s *Overview) judgeAtNode(st *api.Status, seen *rpc.StatusReply, disks []*r
 	var homes []string
 	st.Plans = s.Plans()
 	for _, f := range s.ClusterFacts(seen, disks, st.Plans) {
+		s.claimCutover(f)
 		st.Groups = append(st.Groups, judge.Group(f))
 		if describe.HasProtector(f.Cluster) && !describe.Away(f.Cluster) {
 			homes = append(homes, f.Cluster.GetGatewayName())
@@ -185,7 +186,7 @@ func (s *Overview) componentHealth(st *api.Status) api.Health {
 
 	if s.proc.HasGateway() {
 		if h := s.groups.Health(); h.State != api.HealthOK {
-			return s.explainReadOnly(h)
+			return explainReadOnly(h, st.Groups, s.Failbacks())
 		}
 	}
 
@@ -209,21 +210,10 @@ func (s *Overview) componentHealth(st *api.Status) api.Health {
 		}
 	}
 
-	return s.cluster.Health()
-}
-
-// explainReadOnly replaces the health of an outdated group with that of a failback that is held up.
-// The group's own advice would be to start that failback.
-func (s *Overview) explainReadOnly(h api.Health) api.Health {
-	if h.State != api.HealthDegraded || h.Rule != api.RuleReadOnly {
+	if h := s.cluster.Health(); h.State != api.HealthOK || !s.proc.HasGateway() {
 		return h
 	}
-	for _, r := range s.Failbacks() {
-		if heldUp := r.Health(); heldUp.State != api.HealthOK {
-			return heldUp
-		}
-	}
-	return h
+	return lostRulesHealth(s.volumesWithoutRules())
 }
 
 // Status implements admin.Overview.
@@ -306,6 +296,8 @@ func (s *Overview) gatherStatus() api.Status {
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
 		markServed(st.Groups, s.cluster.KnownGroups())
+		markLostRules(st.Groups, s.volumesWithoutRules())
+		adviseFailbacks(st.Groups, st.Failbacks)
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
 	} else {
 		s.judgeAtNode(&st, seen, disks)

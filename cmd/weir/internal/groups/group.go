@@ -175,7 +175,7 @@ func groupList(r *cli.Remote) *cobra.Command {
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ []api.Group, err error) {
 			st, err = d.Status(c.Context())
 			return st.Groups, err
-		}, func(p *output.Printer, _ []api.Group) { render.GroupTable(p, st.Glances()) }),
+		}, func(p *output.Printer, _ []api.Group) { render.GroupTable(p, render.WithoutUnusedGroups(st).Glances()) }),
 	}
 }
 

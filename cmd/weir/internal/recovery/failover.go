@@ -189,6 +189,12 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 		return
 	}
 
+	list = slices.Clone(list)
+	for i, f := range list {
+		list[i].Name = homeName(p, f)
+	}
+	slices.SortStableFunc(list, func(a, b api.Failover) int { return strings.Compare(a.Name, b.Name) })
+
 	p.Row("GROUP", "GATEWAY", "FAILOVER", "NEWEST POINT", "WITHOUT DISK", "LOST")
 	for _, f := range list {
 		lost := lossText(f)
@@ -204,11 +210,19 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 			p.Line("  %s: failed over to %s", f.Name, f.Live.Text())
 		}
 		if f.Served != nil && f.Served.Group != "" {
-			p.Line("  %s: served at the standby site; its home is %s", f.Name, f.Served.Home)
+			p.Line("  %s: served at the standby site by gateway %s", f.Name, f.Served.Gateway)
 		} else if f.Clone != nil {
 			p.Line("  %s: the machine starts from %s; %s", f.Name, pointText(f.Point), cloneText(f.Clone))
 		}
 	}
+}
+
+// homeName returns GATEWAY/GROUP as at the group's home, also while the standby site serves it.
+func homeName(p *output.Printer, f api.Failover) string {
+	if f.Served != nil && f.Served.Home != "" {
+		return f.Served.Home
+	}
+	return p.Group(f.Name)
 }
 
 // cloneText says how far the clone of a failover has filled its disks.

@@ -123,7 +123,38 @@ func resolveNames(st api.Status, args []string, serve bool) (out failoverNames, 
 		}
 	}
 
+	if serve {
+		out.notes = append(out.notes, cutOverNotes(st, args, out)...)
+	}
 	return out, nil
+}
+
+// cutOverNotes names the groups that --serve leaves out of a whole gateway, because a machine may
+// need the disks of their cutover. If it would serve nothing else, the node's refusal names them.
+func cutOverNotes(st api.Status, args []string, names failoverNames) (notes []string) {
+	for _, gateway := range args {
+		var groups, volumes []string
+		servesOthers := false
+		for _, g := range selectedAtNode(st, gateway) {
+			e := g.Elsewhere
+			isCutOver := e != nil && !e.FailedOver && g.Gateway != nil && g.Gateway.Name == gateway
+			isNamed := slices.Contains(names.args, g.ID) || slices.Contains(names.args, g.FullName())
+			switch {
+			case !isCutOver || isNamed:
+				servesOthers = servesOthers || (g.Attached() && len(g.Volumes) > 0)
+			case e.Servable() && !g.Gateway.Retired:
+				groups = append(groups, g.FullName())
+				volumes = append(volumes, g.Volumes...)
+			}
+		}
+
+		if len(groups) > 0 && servesOthers {
+			text := "volumes that were cut over are served only if you name their group, so this command leaves out " +
+				api.ShortList(volumes, 8) + "; to serve those too, run"
+			notes = append(notes, api.Step(text, "weir failover "+shell.Join(groups...)+" --serve"))
+		}
+	}
+	return notes
 }
 
 // selectedAtNode returns the groups that a node itself finds by a name.

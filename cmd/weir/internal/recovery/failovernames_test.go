@@ -42,3 +42,23 @@ func TestNamesOfAFailover(t *testing.T) {
 		t.Errorf("the plan's command is %q", got)
 	}
 }
+
+func TestServingAGatewayNamesWhatItLeavesOut(t *testing.T) {
+	home, standby := &api.GatewayContact{Name: "gw1"}, &api.GatewayContact{Name: "gw2", Home: "gw1/web"}
+	st := api.Status{
+		Role: api.RoleProvider,
+		Groups: []api.Group{
+			{ID: "id1", Name: "main", Gateway: home, Volumes: []string{"ds"}, Elsewhere: &api.Elsewhere{From: "gw1/main"}},
+			{ID: "id2", Name: "web", Gateway: standby, Volumes: []string{"www"}},
+		},
+	}
+
+	for args, want := range map[string]bool{"gw1": true, "gw1 ds": false, "gw1 gw1/main": false, "www": false} {
+		names, err := resolveNames(st, strings.Fields(args), true)
+		notes := strings.Join(names.notes, "\n")
+		named := strings.Contains(notes, "leaves out ds") && strings.Contains(notes, "weir failover gw1/main --serve")
+		if err != nil || named != want {
+			t.Errorf("%s: %q, %v", args, notes, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -231,6 +232,23 @@ func GroupDetails(p *output.Printer, g api.Group) {
 		p.Line("%s: %s", h.State, h.Reason)
 		Advice(p, "do: ", h.Action)
 	}
+}
+
+// WithoutUnusedGroups removes each default group that has no volumes, no data and no problem from a
+// status, unless no other group would remain.
+func WithoutUnusedGroups(st api.Status) api.Status {
+	unused := map[string]bool{}
+	for _, g := range st.Glances() {
+		hasFormerVolumes := len(g.DeletedVolumes) > 0 || (g.Gateway != nil && g.Committed.End > 0)
+		isEmpty := g.Standing == api.Unused && !hasFormerVolumes
+		unused[g.ID] = g.Name == api.DefaultGroup && isEmpty && len(g.Recovery.Problems) == 0
+	}
+
+	isUnused := func(g api.Group) bool { return unused[g.ID] }
+	if listed := slices.DeleteFunc(slices.Clone(st.Groups), isUnused); len(listed) > 0 {
+		st.Groups = listed
+	}
+	return st
 }
 
 // GroupTable prints a summary line and one row for each group.

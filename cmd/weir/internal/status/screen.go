@@ -47,7 +47,7 @@ func (p *section) shrink() bool {
 // showStatusWithin fits the status into width columns and height lines. Problems come first, and
 // lists are shortened.
 func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
-	parts := statusSections(withoutConsequences(s), width)
+	parts := statusSections(render.WithoutUnusedGroups(withoutConsequences(s)), width)
 	total := func() (n int) {
 		for i := range parts {
 			n += parts[i].height()
@@ -282,17 +282,23 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// nextAction returns the most urgent action for the operator, unless the health or the situation
-// already shows one.
+// nextAction returns the most urgent action for the operator, unless the health, the situation or a
+// failback already shows one.
 func nextAction(s api.Status) string {
-	if s.Health.Action != "" || hasSiteStep(s) {
+	if s.Health.Action != "" || hasSiteStep(s) || len(s.Failbacks) > 0 {
 		return ""
 	}
 
+	cutover := cutoverAdvice(s)
 	for _, a := range s.Alerts {
-		if a.Action != "" && !a.Clearing {
+		coveredByCutover := a.Rule == api.RuleUnprotected && cutover != ""
+		if a.Action != "" && !a.Clearing && !coveredByCutover {
 			return a.Action
 		}
+	}
+
+	if cutover != "" {
+		return cutover
 	}
 
 	if all := s.Glances(); len(all) > 1 && all[0].Standing == api.NeedsPerson {

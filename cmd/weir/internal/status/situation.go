@@ -42,17 +42,18 @@ func inHealth(st api.Status) func(api.FailbackRun) bool {
 }
 
 // operationLines returns the failbacks and the runs of plans that are held up, each with its
-// advice. If width is unlimited, it also returns the failbacks that proceed.
+// advice. If width is unlimited or there is no situation, it also returns the failbacks that
+// proceed.
 func operationLines(st api.Status, width int) (lines []string) {
-	add := func(text string, advice ...string) {
+	add := func(text, advice string) {
 		lines = append(lines, wrap("  "+text, width, 3)...)
-		lines = append(lines, adviceLines("  do: ", api.Steps(slices.Compact(advice)...), width)...)
+		lines = append(lines, adviceLines("  do: ", advice, width)...)
 	}
 
 	for _, r := range st.Failbacks {
-		shown := r.Advice() != "" || width == math.MaxInt
+		shown := r.Advice() != "" || width == math.MaxInt || st.Situation == nil
 		if shown && !inHealth(st)(r) {
-			add("failback of "+r.Title()+": "+r.Text(), r.Advice(), r.Action)
+			add("failback of "+r.Title()+": "+r.Text(), failbackAdvice(st, r))
 		}
 	}
 

@@ -82,7 +82,7 @@ func checkHealth(prefix string, health api.Health) error {
 
 func showStatus(p *output.Printer, s api.Status) {
 	p.Line("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)
-	s = withoutConsequences(s)
+	s = render.WithoutUnusedGroups(withoutConsequences(s))
 	for _, l := range situationLines(s, math.MaxInt) {
 		p.Line("%s", l)
 	}
@@ -109,13 +109,11 @@ func showStatus(p *output.Printer, s api.Status) {
 		for _, problem := range g.Recovery.Problems {
 			if problem.Severity == api.SeverityNotice { // neither the health nor an alert reports it
 				p.Line("  %s", problem.Text)
-				if g.Attached() && s.Situation == nil {
-					render.Advice(p, "  ", problem.Action)
-				}
 			}
 		}
 	}
 
+	render.Advice(p, "  ", reminderAdvice(s))
 	showCutOver(p, s, others)
 	for _, l := range operationLines(s, math.MaxInt) {
 		p.Line("%s", l)
@@ -199,9 +197,8 @@ func notices(s api.Status) (headline api.Notice, others []api.Notice) {
 }
 
 // showCutOver names the groups that nothing protects since their cutover, unless one of the shown
-// alerts does, and gives the advice for the first. They do not affect the health.
+// alerts does, and gives the advice for all. They do not affect the health.
 func showCutOver(p *output.Printer, s api.Status, shown []api.Notice) {
-	advice := ""
 	for _, g := range s.Groups {
 		if !unprotectedSinceCutover(g) {
 			continue
@@ -209,11 +206,10 @@ func showCutOver(p *output.Printer, s api.Status, shown []api.Notice) {
 		if !slices.ContainsFunc(shown, func(n api.Notice) bool { return n.Text == g.Recovery.Reason }) {
 			p.Line("  %s", g.Recovery.Reason)
 		}
-		advice = cmp.Or(advice, g.Recovery.Action)
 	}
 
 	if s.Health.Action == "" {
-		render.Advice(p, "  ", advice)
+		render.Advice(p, "  ", cutoverAdvice(s))
 	}
 }
 
@@ -269,7 +265,7 @@ func nextStep(s api.Status) string {
 	switch {
 	case s.Health.Action != "", hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
 		return ""
-	case slices.ContainsFunc(s.Groups, unprotectedSinceCutover):
+	case len(s.Failbacks) > 0, slices.ContainsFunc(s.Groups, unprotectedSinceCutover):
 		return ""
 	case len(s.Groups) == 1 && s.Groups[0].Elsewhere != nil:
 		return s.Groups[0].Elsewhere.Action()
