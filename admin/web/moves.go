@@ -39,6 +39,7 @@ func (b *banners) addMoves(st api.Status) {
 		return
 	}
 
+	slices.SortFunc(cutOver, func(a, b api.Group) int { return cmp.Compare(a.Title(), b.Title()) })
 	move := cutoverBanner(st, cutOver)
 	move.Related = b.takeNotices(func(a api.Alert) bool {
 		return a.Rule == api.RuleUnprotected && slices.ContainsFunc(cutOver, func(g api.Group) bool { return isAbout(a, g) })
