@@ -45,13 +45,18 @@ type Options struct {
 // Client calls one daemon. Safe for concurrent use.
 type Client struct {
 	base  string
-	token string
+	token token
 	http  *http.Client
 }
 
 // New finds the daemon: by Data when given, else at Address, else at DefaultAddress. Token and
 // certificate of a daemon of the same user are found in its run files.
 func New(opt Options) (*Client, error) {
+	var readRunFiles func() (runfile.Daemon, error) // nil unless the token comes from them
+	if opt.Token == "" && opt.Data != "" && opt.Address == "" {
+		readRunFiles = func() (runfile.Daemon, error) { return runfile.InDir(opt.Data) }
+	}
+
 	if opt.Data != "" && opt.Address == "" {
 		d, err := runfile.InDir(opt.Data)
 		if err != nil {
@@ -74,6 +79,9 @@ func New(opt Options) (*Client, error) {
 	given := opt.Token != ""
 	if d, err := runfile.At(host); err == nil {
 		opt.adopt(d)
+		if !given {
+			readRunFiles = func() (runfile.Daemon, error) { return runfile.At(host) }
+		}
 	}
 
 	if given && !strings.Contains(opt.Address, "://") && len(opt.Certificate) == 0 && opt.Fingerprint == "" && !loopback(host) {
@@ -81,7 +89,10 @@ func New(opt Options) (*Client, error) {
 			"give --fingerprint or --ca; or https://%s if this computer trusts its certificate authority; or http://%s if it has no TLS, as behind a proxy", host, host)
 	}
 
-	c := &Client{base: strings.TrimSuffix(opt.Address, "/"), token: opt.Token}
+	c := &Client{
+		base:  strings.TrimSuffix(opt.Address, "/"),
+		token: token{value: opt.Token, host: host, readRunFiles: readRunFiles},
+	}
 	if !strings.Contains(c.base, "://") {
 		c.base = "http://" + c.base
 		if len(opt.Certificate) > 0 || opt.Fingerprint != "" {
@@ -232,8 +243,26 @@ func (c *Client) send(ctx context.Context, call *calls.Spec, r calls.Request) (*
 	return c.request(ctx, call.Method, call.URL(r), r)
 }
 
-// request makes an HTTP request; the caller closes the body.
+// request makes an HTTP request; the caller closes the body. If the daemon has restarted with a new
+// local token, the request is repeated, which is safe because the daemon has refused it unread.
 func (c *Client) request(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
+	sent := c.token.get()
+	resp, err := c.requestWith(ctx, sent, method, path, r)
+	if err != nil || resp.StatusCode != http.StatusUnauthorized {
+		return resp, err
+	}
+
+	current := c.token.reload()
+	if current == sent || r.Stream != nil { // a stream cannot be sent twice
+		return resp, nil
+	}
+
+	_ = resp.Body.Close()
+	return c.requestWith(ctx, current, method, path, r)
+}
+
+func (c *Client) requestWith(ctx context.Context, bearer, method, path string,
+	r calls.Request) (*http.Response, error) {
 	var body io.Reader = bytes.NewReader(r.Body)
 	if r.Stream != nil {
 		body = io.NopCloser(r.Stream) // the caller owns it
@@ -249,8 +278,8 @@ func (c *Client) request(ctx context.Context, method, path string, r calls.Reque
 	if r.Body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if bearer != "" {
+		req.Header.Set("Authorization", "Bearer "+bearer)
 	}
 
 	resp, err := c.http.Do(req)
