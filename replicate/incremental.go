@@ -236,7 +236,7 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 		fetched, near := sources[i].Totals()
 		s.fetched, s.near = s.fetched+fetched, s.near+near
 		if err != nil && !errors.Is(err, blocksync.ErrMismatch) {
-			return fmt.Errorf("restoring volume %s from %s: %w", v.Name, o.Point, err)
+			return fmt.Errorf("restoring volume %s from recovery point %d: %w", v.Name, o.Point.End, err)
 		}
 
 		if err := s.into.Sync(i); err != nil {

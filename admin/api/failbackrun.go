@@ -37,6 +37,15 @@ func (s FailbackScope) Title() string {
 	return "machine " + s.Machine
 }
 
+// Name is like Title for a message that does not know whether a machine, a volume or a gateway is
+// meant.
+func (s FailbackScope) Name() string {
+	if s.Plan != "" {
+		return s.Title()
+	}
+	return s.Machine
+}
+
 // Command returns the command that starts the failback at a node, and authorizes it at a gateway.
 func (s FailbackScope) Command() string {
 	if s.Plan != "" {
@@ -48,7 +57,7 @@ func (s FailbackScope) Command() string {
 // Find returns the failback of the scope in a list. If no machine has the name, it may be that of a
 // plan, a group, a volume or a home gateway.
 func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
-	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Title())
+	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Name())
 	for _, r := range runs {
 		if r.FailbackScope == s {
 			return r, nil
@@ -303,11 +312,19 @@ func (r FailbackRun) Health() Health {
 // Text returns the stage and its meaning. An obstacle, or the hosts for which the failback waits,
 // replace that meaning.
 func (r FailbackRun) Text() string {
-	if cause, _ := r.Obstacle(); cause != "" {
+	switch cause, _ := r.Obstacle(); {
+	case cause != "" && r.Stage == StageHeld:
+		return "held up after the copy: " + cause
+	case cause != "":
 		return "held up in the stage " + r.Stage + ": " + cause
 	}
 	if hosts, _ := r.firstError(true); hosts != "" {
 		return r.Stage + "; it waits for hosts to detach: " + hosts
+	}
+
+	survived := func(m FailbackMachine) bool { return !m.Lost }
+	if r.Stage == StageDone && r.OnlyVolumes() && !slices.ContainsFunc(r.Machines, survived) {
+		return r.Stage + "; the volumes are served at home, and need standby disks again"
 	}
 
 	texts := stageTexts

@@ -20,7 +20,7 @@ func (g Group) Called(name string) bool {
 // is called so, and a retired machine only if no other one matches.
 func (s Status) Matching(name string) []Group {
 	for _, retired := range []bool{false, true} {
-		for _, matches := range []func(Group, string) bool{Group.Called, Group.hasVM} {
+		for _, matches := range []func(Group, string) bool{Group.Called, Group.hasVM, Group.isOutdatedCopyOf} {
 			found := slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return !matches(g, name) || !retired && !g.FreeAt.IsZero() })
 			if len(found) > 0 {
 				return found
@@ -31,6 +31,14 @@ func (s Status) Matching(name string) []Group {
 }
 
 func (g Group) hasVM(name string) bool { return name != "" && name == g.VMName }
+
+// isOutdatedCopyOf reports whether g is the read-only copy that a gateway of the standby site has
+// kept of the group GATEWAY/GROUP. That gateway's messages still use the name at home.
+func (g Group) isOutdatedCopyOf(name string) bool {
+	gateway, group, isFullName := strings.Cut(name, "/")
+	isReadOnly := g.Replication == "blocked" || g.Replication == "fenced"
+	return isFullName && g.Gateway == nil && isReadOnly && g.Name == gateway+"-"+group
+}
 
 // Group returns the group with the given name. It returns ErrNotFound if there is none, and
 // ErrConflict if there are several, which can happen at a provider.

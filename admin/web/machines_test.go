@@ -121,7 +121,7 @@ func TestFailbackPage(t *testing.T) {
 	m := &runs[0].Machines[0]
 	runs[0].Stage = api.StageHeld
 	m.Error = api.Obstacle("gateway gw2 is unreachable", api.Step("if it is lost", "weir failback web0 --lost"))
-	expectPage(t, atNode, path, "held up in the stage held: web0: gateway gw2 is unreachable", "weir failback web0 --lost", "<table", "!kept up to date")
+	expectPage(t, atNode, path, "held up after the copy: web0: gateway gw2 is unreachable", "weir failback web0 --lost", "<table", "!kept up to date")
 	m.Error, m.Waits = api.Obstacle("gateway gw2: volume v is attached by kvm1", "detach it"), true
 	expectPage(t, atNode, path, "it waits for hosts to detach", "attached by kvm1", "detach it", "!held up", "!has failed")
 }

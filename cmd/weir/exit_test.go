@@ -154,10 +154,18 @@ func TestExitCodeOfScrub(t *testing.T) {
 // Ctrl-C is not a timeout, and the command says what becomes of its operation.
 func TestInterrupt(t *testing.T) {
 	for command, want := range map[string]string{
-		"volume list":                  "weir: interrupted\n",
-		"migrate cutover main":         "rolled back",
-		"volume move web --group shop": "undone",
-		"job wait 1 --json":            `"type":"urn:weir:problem:interrupted"`,
+		"volume list":                       "weir: interrupted\n",
+		"migrate cutover main":              "rolled back",
+		"volume move web --group shop":      "undone",
+		"migrate cutover web":               "weir migrate status web\n",
+		"migrate start --group web":         "weir migrate abort web\n",
+		"group takeover web":                "weir group show web\n",
+		"snapshot create web@noon":          "weir snapshot list web\n",
+		"snapshot create noon --group shop": "weir snapshot list --group shop\n",
+		"failback gw1":                      "weir failback gw1 --status\n",
+		"failback --plan shop":              "weir failback --plan shop --status\n",
+		"job wait 7":                        "weir job show 7\n",
+		"job wait 1 --json":                 `"type":"urn:weir:problem:interrupted"`,
 	} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		done := make(chan struct{})

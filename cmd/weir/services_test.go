@@ -162,6 +162,47 @@ func standbyHost(t *testing.T) packagedHost {
 	}
 }
 
+// After weir failback --lost, the standby gateway has outdated copies of the groups that gw1 serves.
+func TestDeletionOfAnOutdatedCopyNeverReachesTheLiveOne(t *testing.T) {
+	h := packagedHost{
+		service.Provider: newFakeDaemon(t, api.RoleProvider, "here", "gw1/main:ds", "gw1/post:mail,logs"),
+		service.Gateway:  newFakeDaemon(t, api.RoleGateway, "here", "gw1-main:ds"),
+	}.install(t, "")
+	h[service.Provider].refusal = api.ErrUnsupported
+	h[service.Gateway].status.Groups[0].Replication = "blocked"
+
+	h.expectChangeAt(t, "group delete gw1/main --yes", service.Gateway)
+	for _, command := range []string{"group delete gw1/post --yes", "volume delete gw1/post/logs --yes", "group takeover gw1/post"} {
+		_, stderr, _ := weir(t.Context(), command)
+		expectText(t, stderr, "names the live data, which gateway gw1 has")
+		if strings.Contains(stderr, "run on gw1") {
+			t.Errorf("weir %s is referred to the live copy:\n%s", command, stderr)
+		}
+	}
+}
+
+func TestNameOfBothAGroupAndAVolume(t *testing.T) {
+	gateway := newFakeDaemon(t, api.RoleGateway, "here", "main:ds,post", "post:mail,logs", "web:web,db")
+	gateway.status.Node = "gw1"
+	packagedHost{service.Gateway: gateway}.install(t, "")
+
+	for command, want := range map[string]string{
+		"restore web --at noon":  "or gw1/web for all volumes",
+		"restore post --at noon": "gw1/post for the group with mail, logs",
+		"snapshot create post@s": "note: post stands for the volume in group main",
+		"verify post":            "note: post stands for the volume in group main",
+		"wait post":              "note: post stands for the volume in group main",
+		"migrate abort post":     "note: post stands for the group post",
+	} {
+		_, stderr, _ := weir(t.Context(), command)
+		expectText(t, stderr, want)
+	}
+
+	gateway.takeRequests()
+	weir(t.Context(), "restore gw1/web --at noon --yes")
+	expectText(t, strings.Join(gateway.takeRequests(), "\n"), "POST /groups/web/revert")
+}
+
 func TestEveryCommandHasATarget(t *testing.T) {
 	for _, path := range cli.TargetMistakes(newRoot(io.Discard, io.Discard)) {
 		t.Errorf("weir %s must be a command, and appear exactly once in internal/cli/targets.go", path)

@@ -46,7 +46,7 @@ func TestGatewayFailsBack(t *testing.T) {
 	}
 
 	s.weir(s.gw1, "volume access set ds --host 127.0.0.1 --host 192.0.2.7")
-	s.refused(s.p1, "failback gw1", "gateway gw1 has no volumes at the standby site")
+	s.refused(s.p1, "failback gw1", "gateway gw1 has no volumes at the standby site", "the last failback of gateway gw1 is done")
 	s.attachHangingHost(s.gw1, "web")
 	s.weir(s.gw1, "wait web")
 	s.must(s.gw1.Kill())

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -131,16 +132,47 @@ func TestRunbookServingGatewayLost(t *testing.T) {
 	page.On("gw2", s.gw2.Data)
 	page.Replace("/srv/standby", s.path("standby"))
 	page.Await("--dry-run", 0)
-	page.Run("--yes")
+	out := page.Run("--yes")
+	s.has(out, "weir group delete gw1-main --yes")
+	if strings.Contains(out, "volume access set") {
+		t.Errorf("intact access rules are reported:\n%s", out)
+	}
+
 	s.holds(s.uri(s.gw1, "ds"), 2)
 	s.write(s.gw1, "ds", 3)
 	s.gw2 = s.start(s.gw2.Spec)
-	s.shows(s.gw2, "status", "read-only")
+	s.shows(s.gw2, "status", "weir group delete gw1-main --yes")
+	if out := s.weir(s.gw2, "status"); strings.Contains(out, "group takeover") || strings.Contains(out, "weir failback") {
+		t.Errorf("the outdated gateway offers to take the group from its home:\n%s", out)
+	}
+
+	s.refused(s.gw2, "group delete gw1/main", "group gw1/main has volumes")
 	page.Run("group delete")
 	page.Run("disk add")
 	s.weir(s.gw1, "wait ds")
 	s.holds(s.path("standby/ds.img"), 3)
 	page.Await("weir status", 0)
+}
+
+// The node's copy of the access rules is damaged, and the gateway that could send it again is lost.
+//
+//weir:extra
+func TestLostFailbackReportsClosedVolumes(t *testing.T) {
+	s := servedAway(t)
+	s.must(s.gw2.Stop())
+	copies, err := filepath.Glob(s.path("p1/access/groups/*"))
+	s.must(err)
+	for _, file := range copies {
+		s.must(os.WriteFile(file, []byte("damaged"), 0o600))
+	}
+
+	s.gw1 = s.start(s.gw1.Spec)
+	s.shows(s.gw1, "status", "read-only")
+	s.shows(s.gw1, "failback ds --lost --dry-run", "stay closed to hosts")
+	out := s.weir(s.gw1, "failback ds --lost --yes")
+	s.has(out, "volume ds is closed to other computers", "need standby disks again")
+	s.has(out, "weir volume access set ds --user ")
+	s.weir(s.gw1, s.printed(out, "access clear"))
 }
 
 // The older command names the lost gateway too, and its advice works.
@@ -198,7 +230,7 @@ func TestFailbackNamesAFullDisk(t *testing.T) {
 
 	atHome(512 << 10)
 	s.write(s.gw2, "ds", 3)
-	s.has(s.leadsWith("free at least"), "held up in the stage held: gateway gw1")
+	s.has(s.leadsWith("free at least"), "held up after the copy: gateway gw1")
 	atHome(8 << 30)
 	s.shows(s.gw1, "failback ds --status", "held; the volumes at home are kept up to date")
 

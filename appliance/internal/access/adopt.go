@@ -56,10 +56,12 @@ func (t *Table) rulesLostLocked(volume ident.UUID) bool {
 
 // RulesLostText explains the effect of CloseUntilSet.
 func RulesLostText(volume string) string {
+	set := "weir volume access set " + shell.Word(volume)
 	return api.Steps(
-		api.Step(fmt.Sprintf("volume %s is closed to other computers and users, because the provider does not have its access rules; enter them with", volume),
-			"weir volume access set "+shell.Word(volume)+" --host ADDRESS"),
-		api.Step("or open it to every host with", "weir volume access clear "+shell.Word(volume)))
+		fmt.Sprintf("volume %s is closed to other computers and users, because the provider does not have its access rules", volume),
+		api.Step("to admit a host by its address, run", set+" --host ADDRESS"),
+		api.Step("or, to admit hosts by their CHAP user and secret, run", set+" --user USER=SECRET_FILE"),
+		api.Step("or, to open it to every host, run", "weir volume access clear "+shell.Word(volume)))
 }
 
 // Export returns a volume's rules for the nodes. known is false while CloseUntilSet is in effect.

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // divergence holds the reason why the group's history has diverged from the cluster's, or nil. It
@@ -209,7 +210,10 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		why = "another gateway has taken over the group"
 		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); seen != nil && seen.GetGatewayName() != g.Proc.CertName {
 			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
-			if g.Protector() == nil {
+			// A home gateway that is not online may be this one under its former name.
+			if hasReturnedHome(seen) && seen.GetContact().GetState() == api.GatewayHeard {
+				action = deleteOutdatedAdvice(g.Name, seen.GetGatewayName())
+			} else if g.Protector() == nil && !hasReturnedHome(seen) {
 				scope := api.FailbackScope{Machine: describe.GroupName(seen)}
 				action = api.Steps(api.Step("to bring it back with all of its writes, run on a provider node and then here", scope.Command()), action)
 			}
@@ -217,6 +221,26 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 	}
 
 	return why, action
+}
+
+// hasReturnedHome reports whether a group of attached volumes has been at the standby site, and
+// belongs to its home gateway again.
+func hasReturnedHome(seen *rpc.GroupStatus) bool {
+	record := seen.GetMachine()
+	return record != nil && record.GetKind() == "" && record.GetHome().GetGateway() == seen.GetGatewayName()
+}
+
+// deleteOutdatedAdvice is for the gateway that served a group until its home took it back.
+func deleteOutdatedAdvice(group, home string) string {
+	return api.Steps(
+		"the volumes are served at "+home+", and the copies here are outdated; "+
+			"copy any unsent writes that you need, as runbooks/read-only.md describes",
+		api.Step("to delete the outdated copies on this gateway afterwards, run", DeleteOutdatedCommand(group)))
+}
+
+// DeleteOutdatedCommand returns the command that removes a read-only group with its volumes.
+func DeleteOutdatedCommand(group string) string {
+	return shell.Join("weir", "group", "delete", group, "--yes")
 }
 
 // readOnlyError refuses an operation on a group whose history has diverged.

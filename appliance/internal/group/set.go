@@ -119,7 +119,7 @@ func (s *Set) IsRestoring(id string) bool {
 }
 
 // Entry is Named for API calls: it returns an error instead of nil. It also finds a group that this
-// gateway serves at the standby site by the name that the group has at its home.
+// gateway serves or has served at the standby site by the name that the group has at its home.
 func (s *Set) Entry(name string) (*Entry, error) {
 	if err := s.Up(); err != nil {
 		return nil, err
@@ -133,9 +133,24 @@ func (s *Set) Entry(name string) (*Entry, error) {
 		if entry := s.Named(describe.UUID(served.GetGroup())); entry != nil {
 			return entry, nil
 		}
+		if entry := s.outdatedCopy(name); entry != nil {
+			return entry, nil
+		}
 	}
 
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
+}
+
+// outdatedCopy returns this gateway's copy of a group that has returned to its home, or nil.
+// homeName is GATEWAY/GROUP.
+func (s *Set) outdatedCopy(homeName string) *Entry {
+	for _, seen := range s.Cluster.KnownGroups() {
+		isCopy := hasReturnedHome(seen) && seen.GetGatewayName() != s.Proc.CertName
+		if isCopy && describe.HomeName(seen) == homeName {
+			return s.Named(describe.UUID(seen.GetGroup()))
+		}
+	}
+	return nil
 }
 
 // Find returns the serving group with the given name or UUID, or else that of the machine with the

@@ -80,9 +80,9 @@ func TestHeadlineOfAHeldFailback(t *testing.T) {
 		health       string
 	}{
 		{observed{}, nil, "held; the volumes at home are kept up to date", "", api.HealthOK},
-		{observed{down: "dr"}, nil, "held up in the stage held: gateway dr is unreachable", "weir failback ds --lost", api.HealthDegraded},
-		{observed{refusal: "the nodes are full\nfree space"}, nil, "held up in the stage held: the nodes are full", "free space", api.HealthDegraded},
-		{observed{}, errors.New("no space"), "held up in the stage held: gateway gw: no space", "--status", api.HealthDegraded},
+		{observed{down: "dr"}, nil, "held up after the copy: gateway dr is unreachable", "weir failback ds --lost", api.HealthDegraded},
+		{observed{refusal: "the nodes are full\nfree space"}, nil, "held up after the copy: the nodes are full", "free space", api.HealthDegraded},
+		{observed{}, errors.New("no space"), "held up after the copy: gateway gw: no space", "--status", api.HealthDegraded},
 		{observed{}, WaitForHosts(hosts), "held; it waits for hosts to detach: gateway gw: volume ds is attached by kvm1", "detach it", api.HealthOK},
 	} {
 		r, _ := servedRecord()

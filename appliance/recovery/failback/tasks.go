@@ -124,6 +124,7 @@ var forward = []task{
 
 // servedTexts replaces the texts of tasks for attached volumes.
 var servedTexts = map[Task]string{
+	Prepare:  "preparing the failback",
 	Compare:  "waiting for a recovery point at the standby site",
 	Stop:     "waiting for the hosts to detach, and handing the volumes over",
 	Follow:   "keeping the volumes up to date",

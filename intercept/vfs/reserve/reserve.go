@@ -71,7 +71,7 @@ type shortageError struct {
 func (e *shortageError) Error() string {
 	size := func(n int64) string { return humanize.IBytes(uint64(n)) }
 	s := e.space
-	return fmt.Sprintf("%s needs %s on the file system of %s, but %s is free, and %s must stay free for running machines; free at least %s there",
+	return fmt.Sprintf("%s needs %s on the file system of %s, but %s is free, and %s must stay free as a reserve; free at least %s there",
 		e.work, size(e.need), s.Path, size(s.Free), size(s.Reserve()), size(e.need+s.Reserve()-s.Free))
 }
 

@@ -37,6 +37,8 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		return api.FailbackRun{}, err
 	}
 
+	last, _ := scope.Find(s.coordinator.Runs()) // there need not be one
+
 	var notes []string
 	err = s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
 		notes = nil
@@ -60,7 +62,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 
 		notes = append(notes, leftOut...)
 		if len(r.Machines) == 0 {
-			return nil, errNothingAway(scope, ofGateway, notes)
+			return nil, errNothingAway(scope, ofGateway, last, notes)
 		}
 
 		returning := s.unfinishedAtNode()
@@ -174,7 +176,14 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 	return notes, nil
 }
 
-func errNothingAway(scope api.FailbackScope, ofGateway bool, notes []string) error {
+// errNothingAway refuses a failback that has nothing to return. last is the scope's latest
+// failback, or the zero value.
+func errNothingAway(scope api.FailbackScope, ofGateway bool, last api.FailbackRun, notes []string) error {
+	if last.Stage == api.StageDone {
+		done := "the last failback of " + last.Title() + " is done, since " + api.TimeText(last.Ended)
+		notes = slices.Concat([]string{done}, notes)
+	}
+
 	if ofGateway {
 		err := fmt.Errorf("%w: gateway %s has no volumes at the standby site that a new failback could return",
 			api.ErrConflict, scope.Machine)
@@ -182,7 +191,7 @@ func errNothingAway(scope api.FailbackScope, ofGateway bool, notes []string) err
 	}
 
 	return api.WithAdvice(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there",
-		api.ErrConflict, scope.Title()),
+		api.ErrConflict, scope.Name()),
 		api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
 }
 

@@ -81,6 +81,10 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 		})
 	}
 
+	// Only the gateway that has a group may read its rules, so their loss cannot be predicted.
+	run.Effects[len(groups)-1] += "\nThe access rules and secrets come from the provider. " +
+		"If its copy is damaged, the volumes stay closed to hosts until you set new rules."
+
 	if ok, err := confirmed(&run, in, failback.Digest(points)); !ok {
 		return run, err
 	}
@@ -146,7 +150,7 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 	}
 
 	if len(found) == 0 {
-		return nil, api.WithAdvice(fmt.Errorf("%w: this gateway has no outdated volumes of %s", api.ErrNotFound, scope.Title()),
+		return nil, api.WithAdvice(fmt.Errorf("%w: this gateway has no outdated volumes of %s", api.ErrNotFound, scope.Name()),
 			api.Steps(api.Step("give the name of a volume or a group that is read-only here; to list the groups", "weir group list"),
 				api.Step("to fetch a group that this gateway does not have", "weir group restore --from GATEWAY/GROUP")))
 	}
@@ -238,7 +242,7 @@ func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.Failb
 func (g stranded) nextSteps() string {
 	lost, live := g.seen.GetGatewayName(), g.seen.GetMachine().GetLive()
 	steps := []string{api.Step("if gateway "+lost+" returns, its volumes are outdated; copy any unsent writes that you need from them, and then run on "+lost,
-		"weir group delete "+shell.Word(g.seen.GetName()))}
+		group.DeleteOutdatedCommand(g.seen.GetName()))}
 
 	var commands []string
 	for _, d := range live.GetDisks() {

@@ -73,6 +73,9 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 		Stage:         api.StageCanceling,
 		Reason:        "this host continues without the standby site",
 	}
+	if online {
+		run.Reason = "this host has ended its part in the failback, and nothing changes at the standby site"
+	}
 
 	for _, p := range permits {
 		effect, err := s.reclaimerOf(p).reclaimEffect(ctx, p, in.Reclaim)
@@ -163,7 +166,7 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 
 	if len(permits) == 0 {
 		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting, or has overwritten a volume",
-			api.ErrNotFound, scope.Title()), damage)
+			api.ErrNotFound, scope.Name()), damage)
 	}
 
 	return permits, unreachable == nil, nil

@@ -89,7 +89,12 @@ func (in *invocation) resolveGroup(name string) (string, error) {
 	switch {
 	case errors.Is(err, api.ErrConflict):
 		return "", err
-	case found.Name == "": // the command's own request reports any other failure
+	case err != nil: // the command's own request reports the failure
+		return name, nil
+	case found.Name == "":
+		if group, other, ok := in.sharedName(name); ok {
+			in.note("%s stands for the group %s, and not for the volume %[1]s in group %[3]s", name, group.Title(), other.Title())
+		}
 		return name, nil
 	case slices.Contains(groupDestroyers, pathOf(in.command)):
 		return found.Name, found.CheckAlone(in.command)
@@ -99,4 +104,36 @@ func (in *invocation) resolveGroup(name string) (string, error) {
 		in.note("%s stands for its whole group %s, with the volumes %s", name, found.Title, api.ShortList(found.Volumes, 8))
 	}
 	return found.Name, nil
+}
+
+// noteVolumeMeant says that a command which works on the group of a volume takes a name for that
+// volume, although another group has the same name.
+func (in *invocation) noteVolumeMeant() {
+	path := pathOf(in.command)
+	worksOnGroup := path == "verify" || path == "wait" || strings.HasPrefix(path, "snapshot ")
+	namesVolume := len(in.args) > 0 && strings.HasPrefix(argumentWord(in.command, 0), volumeWord)
+	if !worksOnGroup || !namesVolume || in.given("group") {
+		return
+	}
+
+	name := in.subject.object()
+	if group, other, ok := in.sharedName(name); ok {
+		in.note("%s stands for the volume in group %s, and not for the group %s", name, other.Title(), group.Title())
+	}
+}
+
+// sharedName returns the group with a name, and another group that has a volume with that name. It
+// finds none if no note would be printed.
+func (in *invocation) sharedName(name string) (group, other api.Group, ok bool) {
+	if in.remote.JSON || in.given("watch") {
+		return group, other, false
+	}
+
+	st := in.remote.lazyStatus(in.command, nil)()
+	group, err := st.Group(name)
+	i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return slices.Contains(g.Volumes, name) })
+	if err != nil || i < 0 || slices.Contains(group.Volumes, name) {
+		return group, other, false
+	}
+	return group, st.Groups[i], true
 }

@@ -69,6 +69,7 @@ func (in *invocation) run(body func(*cobra.Command, []string) error) error {
 	if err := in.resolveGroups(); err != nil {
 		return err
 	}
+	in.noteVolumeMeant()
 	return in.referToGateway(body(in.command, in.args))
 }
 
@@ -84,6 +85,13 @@ func (in *invocation) given(flags ...string) bool {
 
 // flag returns the value of a flag that the command has.
 func (in *invocation) flag(name string) string { return in.command.Flag(name).Value.String() }
+
+// destructiveCommands delete or replace data, or the rules that protect it. Their user may mean an
+// outdated copy, so they are never printed for another gateway.
+var destructiveCommands = []string{
+	"group delete", "group overwrite", "group restore", "group takeover", "migrate failback", "session forget",
+	"snapshot schedule delete", "volume access clear", "volume delete", "volume revert",
+}
 
 // referToGateway names the gateway that can answer a command which a node has refused for its role.
 func (in *invocation) referToGateway(err error) error {
@@ -103,14 +111,22 @@ func (in *invocation) referToGateway(err error) error {
 		return err
 	}
 
-	// A gateway knows its groups and volumes without its own name in front.
+	refusal := *api.ProblemOf(err)
 	gateway := groups[0].Gateway.Name
+	if slices.Contains(destructiveCommands, pathOf(in.command)) {
+		refusal.Action = api.Steps(
+			fmt.Sprintf("nothing was changed; %s names the live data, which gateway %s has", in.subject.object(), gateway),
+			api.Step("if you mean an outdated copy, use the name that its own gateway shows; to see that name, run there",
+				"weir status"))
+		return &refusal
+	}
+
+	// A gateway knows its groups and volumes without its own name in front.
 	words := in.words()
 	for i, word := range words {
 		words[i] = strings.TrimPrefix(word, gateway+"/")
 	}
 
-	refusal := *api.ProblemOf(err)
 	refusal.Action = api.Step("to send the command to the gateway, run on "+gateway, shell.Join(words...))
 	return &refusal
 }

@@ -130,7 +130,7 @@ func groupDelete(r *cli.Remote) *cobra.Command {
 				return calls.None{}, err
 			}
 			if len(g.Volumes) > 0 && !yes {
-				return calls.None{}, api.Advise(fmt.Errorf("%w: group %s has volumes: %s", api.ErrConflict, g.Name, api.ShortList(g.Volumes, 8)),
+				return calls.None{}, api.Advise(fmt.Errorf("%w: group %s has volumes: %s", api.ErrConflict, in.Group, api.ShortList(g.Volumes, 8)),
 					"delete or move them first; if the group is read-only, --yes removes it with them")
 			}
 			return client.Do(c.Context(), d, calls.DeleteGroup, in)

@@ -49,10 +49,12 @@ func Meanings(st api.Status, name string) (found []Target) {
 	called := st.Matching(name)
 	prefix, volume := SplitVolume(name)
 	for _, g := range st.Groups {
+		isCalled := slices.ContainsFunc(called, func(c api.Group) bool { return c.ID == g.ID })
+		isOwnFullName := g.Gateway == nil && name == st.Node+"/"+g.Name
 		switch {
 		case g.Attached() && inScope(g, prefix) && slices.Contains(g.Volumes, volume):
 			found = append(found, Target{Group: g, Volume: volume})
-		case len(g.Volumes) > 0 && slices.ContainsFunc(called, func(c api.Group) bool { return c.ID == g.ID }):
+		case len(g.Volumes) > 0 && (isCalled || isOwnFullName):
 			found = append(found, Target{Group: g})
 		}
 	}
@@ -73,7 +75,19 @@ func (t Target) Choice(st api.Status) string {
 		return shell.Word(group+"/"+t.Volume) + " for the volume in group " + t.Group.FullName()
 	}
 	if len(Meanings(st, group)) > 1 {
-		group = t.Group.ID
+		group = WholeGroupName(st, t.Group)
 	}
 	return shell.Word(group) + " for the group with " + api.ShortList(t.Group.Volumes, 4)
+}
+
+// WholeGroupName returns a name that Resolve takes for all volumes of a group, even if a volume has
+// the group's own name.
+func WholeGroupName(st api.Status, g api.Group) string {
+	for _, name := range []string{st.NameOf(g), st.Node + "/" + g.Name} {
+		found := Meanings(st, name)
+		if len(found) == 1 && found[0].Volume == "" && found[0].Group.ID == g.ID {
+			return name
+		}
+	}
+	return g.ID
 }

@@ -1,12 +1,14 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -37,6 +39,7 @@ func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 			run.Machines[i].Finished = []string{"start"}
 		}
 		run.Stage, run.Ended = api.StageDone, time.Now().UTC()
+		run.Notes = append(lostRules(c.Context(), d, before.Now), run.Notes...)
 	}
 
 	return b.remote.Print(c, run, func(p *output.Printer) {
@@ -48,4 +51,27 @@ func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 			p.Line("%s", line.Text)
 		}
 	})
+}
+
+// lostRules returns the advice for each volume that the gateway has closed since a time, because the
+// provider does not have its access rules.
+func lostRules(ctx context.Context, d *client.Client, since time.Time) (notes []string) {
+	var in calls.ListEventsIn
+	for {
+		events, err := client.Do(ctx, d, calls.ListEvents, in)
+		if err != nil {
+			return append(notes, api.Step("it is not known whether the access rules have arrived; to check, run", "weir status"))
+		}
+
+		for _, e := range events.Items {
+			if e.Kind == "access.lost" && !e.Time.Before(since) {
+				notes = append(notes, e.Text)
+			}
+		}
+
+		if events.Next == "" {
+			return notes
+		}
+		in.Cursor = events.Next
+	}
 }

@@ -274,6 +274,7 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 	}
 
 	notes := slices.Concat(run.Notes, run.Effects, run.HostSteps())
+	advised := map[string]bool{run.Advice(): true}
 	for _, m := range run.Machines {
 		if u := m.Unsent; len(u.Files) > 0 {
 			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Title(), output.Size(u.Bytes), u.Snapshot), u.Files...))
@@ -282,7 +283,13 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 			notes = append(notes, m.Title()+" stays at the standby site: "+m.LeftOut)
 		}
 		if m.Error != "" && len(run.Machines) > 1 { // the first line has only one
-			notes = append(notes, m.Title()+": "+m.Error)
+			note := m.Error
+			cause, advice := api.SplitObstacle(m.Error)
+			if advised[advice] {
+				note = cause
+			}
+			advised[advice] = true
+			notes = append(notes, m.Title()+": "+note)
 		}
 	}
 
@@ -322,6 +329,6 @@ func showDetachSteps(p *output.Printer, run api.FailbackRun) {
 	}
 
 	i := slices.IndexFunc(run.Machines, func(m api.FailbackMachine) bool { return len(m.Detach) > 0 })
-	render.Advice(p, "", api.Step("for another kind of host, add --for to this command, run on "+run.Machines[i].ServedBy(),
-		recipe.Command(recipe.Detach, names...)))
+	text := "the flag --for selects another kind of host; to print these steps again, run on " + run.Machines[i].ServedBy()
+	render.Advice(p, "", api.Step(text, recipe.Command(recipe.Detach, names...)))
 }

@@ -47,6 +47,7 @@ func Command() *cobra.Command {
 			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
 			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
 			"Give the name of an attached volume, or of its group for all volumes, to revert them. Hosts must detach them first.\n" +
+			"If a group and a volume have the same name, write GROUP/VOLUME for the volume, or GATEWAY/GROUP for the group.\n" +
 			"To bring back a deleted volume, write GROUP/VOLUME.\n" +
 			"At a node, the name of a recovery plan prints the command for each of its members.\n\n" +
 			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
@@ -150,7 +151,7 @@ func (r *command) findPoint(c *cobra.Command, d *client.Client, machine string) 
 			return point, notFound
 		}
 		return point, api.WithAdvice(notFound, "give a name, a number or a time: "+pointtime.Forms,
-			api.Step("to see the machines of this gateway and their points, run", "weir snapshot list"))
+			api.Step("to see the recovery points, run", "weir snapshot list"))
 	} else if err != nil {
 		return point, err
 	}

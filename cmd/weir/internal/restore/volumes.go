@@ -103,7 +103,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 
 	if target.Volume != "" && g.Called(name) && len(g.Volumes) > 1 {
 		return api.Advise(fmt.Errorf("%w: %q is both a group and one of its volumes, so nothing was changed", api.ErrConflict, name),
-			"write %s, or %s for all volumes of that group", target.Choice(st), g.ID)
+			"write %s, or %s for all volumes of that group", target.Choice(st), shell.Word(lookup.WholeGroupName(st, g)))
 	}
 
 	point, err := r.findPoint(c, d, g.Name)
@@ -131,7 +131,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		if all {
 			return shell.Join("weir", "restore", name, "--at", point)
 		}
-		return shell.Join("weir", "restore", g.Name+"/"+volume, "--at", point)
+		return shell.Join("weir", "restore", g.Title()+"/"+volume, "--at", point)
 	}
 
 	run := func(dryRun bool) error {
