@@ -46,7 +46,7 @@ func TestGatewayFailsBack(t *testing.T) {
 	}
 
 	s.weir(s.gw1, "volume access set ds --host 127.0.0.1 --host 192.0.2.7")
-	s.refused(s.p1, "failback gw1", "gateway gw1 has no volumes at the standby site", "the last failback of gateway gw1 is done")
+	s.refused(s.p1, "failback gw1", "gateway gw1 has no volumes at the standby site")
 	s.attachHangingHost(s.gw1, "web")
 	s.weir(s.gw1, "wait web")
 	s.must(s.gw1.Kill())
@@ -95,6 +95,7 @@ func TestGatewayFailsBack(t *testing.T) {
 
 	out := s.weir(s.p1, "failback gw1")
 	s.has(out, "Failback of gateway gw1: done", "GROUP", "gw1/shop", "weir volume attach ")
+	s.refused(s.p1, "failback gw1", "the last failback of gateway gw1 is done")
 	if strings.Contains(out, "gw1-") || strings.Contains(strings.ToLower(out), "machine") {
 		t.Errorf("the output has an internal name:\n%s", out)
 	}
