@@ -95,6 +95,7 @@ func TestGatewayFailsBack(t *testing.T) {
 
 	out := s.weir(s.p1, "failback gw1")
 	s.has(out, "Failback of gateway gw1: done", "GROUP", "gw1/shop", "weir volume attach ")
+	s.refused(s.p1, "failback gw1", "the last failback of gateway gw1 is done")
 	if strings.Contains(out, "gw1-") || strings.Contains(strings.ToLower(out), "machine") {
 		t.Errorf("the output has an internal name:\n%s", out)
 	}
