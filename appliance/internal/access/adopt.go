@@ -28,6 +28,23 @@ func (t *Table) CloseUntilSet(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.rulesLost[volume] = true
+	t.publishLossLocked(volume)
+}
+
+// RulesLost reports whether CloseUntilSet is in effect. It never waits for the disk, which the
+// table's lock can do, so the status may call it.
+func (t *Table) RulesLost(volume ident.UUID) bool {
+	_, lost := t.lacksRules.Load(volume)
+	return lost
+}
+
+// publishLossLocked must follow each change that affects rulesLostLocked.
+func (t *Table) publishLossLocked(volume ident.UUID) {
+	if t.rulesLostLocked(volume) {
+		t.lacksRules.Store(volume, struct{}{})
+	} else {
+		t.lacksRules.Delete(volume)
+	}
 }
 
 // DiscardWithheld durably removes the rules of those volumes that are withheld, because they are
@@ -116,6 +133,7 @@ func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, e
 
 	for _, v := range volumes {
 		delete(t.mu.rulesLost, v.ID)
+		t.publishLossLocked(v.ID)
 	}
 
 	for id, rec := range news {

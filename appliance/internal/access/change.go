@@ -130,7 +130,9 @@ func (t *Table) addLocked(records map[ident.UUID]record) {
 		if t.mu.ofGroup[group] == nil {
 			t.mu.ofGroup[group] = make(map[ident.UUID]bool)
 		}
-		t.mu.records[key], t.mu.ofGroup[group][key] = rec, true
+		t.mu.records[key] = rec
+		t.mu.ofGroup[group][key] = true
+		t.publishLossLocked(key)
 	}
 	t.wakeLocked()
 }

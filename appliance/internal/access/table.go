@@ -49,6 +49,7 @@ type Table struct {
 
 	attachments  attachments // its mutex is taken after mu
 	storingGroup sync.Mutex  // serializes StoreGroup
+	lacksRules   sync.Map    // has the key of each volume for which rulesLostLocked is true
 
 	mu struct {
 		sync.Mutex

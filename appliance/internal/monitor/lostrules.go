@@ -24,7 +24,7 @@ func (s *Overview) volumesWithoutRules() (names []string) {
 		}
 
 		for _, v := range g.Path.Volumes() {
-			if _, known := g.Shared.Access.Export(v.ID().UUID, v.Name()); !known {
+			if g.Shared.Access.RulesLost(v.ID().UUID) {
 				names = append(names, v.Name())
 			}
 		}
