@@ -45,7 +45,7 @@ type Options struct {
 // Client calls one daemon. Safe for concurrent use.
 type Client struct {
 	base  string
-	token token
+	token *token
 	http  *http.Client
 }
 
@@ -91,7 +91,7 @@ func New(opt Options) (*Client, error) {
 
 	c := &Client{
 		base:  strings.TrimSuffix(opt.Address, "/"),
-		token: token{value: opt.Token, host: host, readRunFiles: readRunFiles},
+		token: &token{value: opt.Token, host: host, readRunFiles: readRunFiles},
 	}
 	if !strings.Contains(c.base, "://") {
 		c.base = "http://" + c.base

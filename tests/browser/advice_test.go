@@ -37,6 +37,7 @@ func (c *consoles) servesFailovers() {
 	c.Transient("weir migrate domain --failover *", reason)
 	c.Transient("weir failover */* --serve", reason)
 	c.Transient("weir group takeover *", reason)
+	c.Transient("weir failback * --status", "a failback offers it only while it needs no other step")
 }
 
 // handle records the commands that a line offers, or runs the one that it asks for.
