@@ -53,6 +53,7 @@ type Client struct {
 		disks        []*rpc.DiskStatus
 		failed       bool                         // the latest poll returned no status
 		disksAt      time.Time                    // time of the latest poll that returned the disks
+		detachedAt   time.Time                    // time of the latest uncacheDisk
 		shipping     lastActivity                 // when the replication connections last received data
 		took         time.Duration                // duration of the latest successful poll
 		leader       leaderClock                  // from the latest poll that a leader has answered
@@ -234,7 +235,8 @@ func (c *Client) poll(ctx context.Context) {
 		c.storeStatusLocked(status, began)
 	}
 
-	if err == nil {
+	// A poll that began before a disk was detached may still list that disk.
+	if err == nil && began.After(c.mu.detachedAt) {
 		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
 		c.mu.disksOf = make(map[string][]*rpc.DiskStatus)
 		for _, d := range c.mu.disks {

@@ -85,9 +85,14 @@ func PromoteDisk(ctx context.Context, c *Client, d migrate.Disk) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
+
 	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
+	if err == nil {
+		c.uncacheDisk(id)
+	}
 	return c.DetachResult(d.Place, r, err)
 }
 
