@@ -37,6 +37,7 @@ func (c *consoles) servesFailovers() {
 	c.Transient("weir migrate domain --failover *", reason)
 	c.Transient("weir failover */* --serve", reason)
 	c.Transient("weir group takeover *", reason)
+	c.Transient("weir alert list", "a node advises it only while it relays a gateway's alert")
 	c.Transient("weir failback * --status", "a failback offers it only while it needs no other step")
 }
 

@@ -110,6 +110,7 @@ func (s *twoSites) listAlternatives() {
 	s.advice.Alternative("weir group standby none *", "it leaves a group without standby disks")
 	s.advice.Alternative("weir failover gw1", "it releases the disks without serving them")
 	s.advice.Alternative("weir cluster revoke gw1", "it retires the gateway")
+	s.advice.Transient("weir alert list", "a node advises it only while it relays a gateway's alert")
 }
 
 // addComputer lets the advice see everything that the page or the test runs on a computer.

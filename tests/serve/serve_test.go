@@ -96,8 +96,8 @@ func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
 	noise := make([]byte, 8<<20)
 	_, _ = rand.Read(noise)
 	s.must(os.WriteFile(s.path("standby/ds.img"), noise, 0o600))
-	s.has(s.weir(s.p1, "failover gw1 --serve"), "mode sync is degraded", "weir group show gw1-main")
-	s.weir(s.gw2, "group show gw1-main")
+	s.has(s.weir(s.p1, "failover gw1 --serve"), "mode sync is degraded", "weir group list")
+	s.weir(s.gw2, "group list")
 	s.run("qemu-io", "-f", "raw", s.uri(s.gw2, "ds"), "-c", "write -P 3 0 1M", "-c", "flush")
 	s.shows(s.gw2, "status", "flushes are acknowledged before they are committed")
 

@@ -52,7 +52,7 @@ func GroupStatus(p *output.Printer, g api.Group) {
 
 	if g.CutOff {
 		p.Line("  %s", g.ExposureText())
-	} else if g.Bottleneck != "" {
+	} else if g.Bottleneck != "" && g.Elsewhere == nil { // a group that has left has nothing to catch up with
 		p.Line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
 		Advice(p, "  do: ", g.BottleneckAction)
 	}
