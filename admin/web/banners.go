@@ -13,10 +13,11 @@ import (
 // banners is the top of the overview and of a group's page.
 type banners struct {
 	Situation *situation
-	Moves     []moveBanner
+	Moves     []moveBanner // of failbacks
 	Served    []servedGroup
 	Summary   stateLabel // shown if its text is set
 	Notices   []banner
+	Cutovers  []moveBanner // follow the notices, because they report no fault
 }
 
 // banner is a notice on a page. ID distinguishes its elements from those of other banners.
@@ -67,7 +68,7 @@ func systemBanners(st api.Status) banners {
 		out.Summary = stateLabel{Mark: "busy", Text: "Starting: " + h.Reason}
 	case h.State == api.HealthStopping:
 		out.Summary = stateLabel{Mark: "busy", Text: "Shutting down"}
-	case len(out.Moves) > 0:
+	case len(out.Moves)+len(out.Cutovers) > 0:
 	case len(out.Notices) == 0 && len(st.Volumes) == 0:
 		out.Summary = stateLabel{Mark: "ok", Text: "Weir is running. Nothing is protected yet."}
 	case len(out.Notices) == 0:

@@ -219,7 +219,9 @@ func machinesParts(ctx context.Context, v *visit) ([]part, error) {
 	top, busy := in.banners(v.status).withServed(v.servedGroups()), activityOf(v.status, "")
 	busy.Failbacks = slices.DeleteFunc(busy.Failbacks, api.FailbackRun.OnlyVolumes)
 	if v.scope().StartsWithVolumes() { // otherwise this is the first page, which must report them
-		top.Served, top.Moves = nil, nil
+		top.Served = nil
+		top.Moves = nil
+		top.Cutovers = nil
 	}
 
 	if s := top.Situation; s != nil { // its button leads to the same page

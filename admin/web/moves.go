@@ -44,7 +44,7 @@ func (b *banners) addMoves(st api.Status) {
 	move.Related = b.takeNotices(func(a api.Alert) bool {
 		return a.Rule == api.RuleUnprotected && slices.ContainsFunc(cutOver, func(g api.Group) bool { return isAbout(a, g) })
 	})
-	b.Moves = append(b.Moves, move)
+	b.Cutovers = append(b.Cutovers, move)
 }
 
 func failbackBanner(run api.FailbackRun) moveBanner {

@@ -62,7 +62,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	switch {
 	case len(v.status.Groups) == 0 && !incomplete:
 		parts = append(parts, part{"nogroups", "nogroups", v.status})
-	case len(groups) > cardsMax || slices.ContainsFunc(groups, func(g groupView) bool { return g.Protection != nil }):
+	case len(v.status.Groups) > cardsMax || slices.ContainsFunc(groups, func(g groupView) bool { return g.Protection != nil }):
 		parts = append(parts, part{"fleet", "fleet", fleetOf(v.status, overviewRow(len(groups)))})
 	default:
 		for _, g := range groups {
