@@ -210,7 +210,7 @@ func (m *machinePark) loseNode() {
 	m.write()
 	m.AwaitAside("gw$ weir cluster status", 0, "…", "provider node p3 is unreachable", "do: start it again; …:", "weir cluster replace p3")
 	m.Await("weir cluster replace p3", 0)
-	m.AwaitAside("gw$ weir disk list", 0, "DISK …", "raw web p3:/srv/standby/web.img failed… 0 DISK_ID",
+	m.AwaitAside("gw$ weir disk list", 0, "DISK …", "raw web p3:/srv/standby/web.img failed… DISK_ID",
 		"its node p3 was removed; to detach the disk, run:", "weir disk detach DISK_ID", "then add a disk at another node")
 	m.moveDisk("p2")
 	m.boot("p3", "provider", "--listen", m.listen["p3"])

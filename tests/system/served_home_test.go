@@ -67,8 +67,9 @@ func hasStage(stage string) func(api.FailbackRun) bool {
 }
 
 // A Linux host keeps ext4 mounted while its gateway is lost and the standby site adds a file. The
-// failback waits for that host, both while it is disconnected and after it has logged in again by
-// itself. Once it has unmounted, it gets an intact file system with the new file.
+// failback's confirmation lists that host while it is disconnected, and the failback waits for it
+// after it has logged in again by itself. Once it has unmounted, it gets an intact file system with
+// the new file.
 //
 //weir:full-only
 func TestFailbackWaitsForAMountedHost(t *testing.T) {
@@ -123,14 +124,18 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 
 	s.gateway = s.startGateway(t, ctx, "gw1") // at a port that the host does not know
 	awaitSuccess(t, s.provider, "failback", "v")
-	authorizeFailback(t, s.provider, s.gateway.Data)
-	namesHost := func(r api.FailbackRun) bool { return strings.Contains(r.Machines[0].Error, initiator) }
-	awaitFailbackRun(t, s.provider, "names the disconnected host", namesHost)
+	testenv.Until(t, "the confirmation lists the disconnected host", func() bool {
+		out, _ := harness.Run(ctx, weirBinary, "failback", "v", "--dry-run", "--data", s.gateway.Data)
+		return strings.Contains(out, initiator)
+	})
 
+	// No confirmation covers a host that is connected.
 	kill()
 	s.gateway = s.startGateway(t, ctx, "gw1", portal...)
 	awaitGuest(t, "has logged in again", func() bool { return strings.Contains(weir(t, ctx, s.gateway, "session", "list"), initiator) })
-	awaitFailbackRun(t, s.provider, "still waits for the host", namesHost)
+	authorizeFailback(t, s.provider, s.gateway.Data)
+	namesHost := func(r api.FailbackRun) bool { return strings.Contains(r.Machines[0].Error, initiator) }
+	awaitFailbackRun(t, s.provider, "waits for the host", namesHost)
 
 	unmount()
 	awaitFailbackRun(t, s.provider, "is done", hasStage(api.StageDone))
