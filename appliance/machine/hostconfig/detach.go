@@ -17,17 +17,6 @@ func DetachVolume(volume, iqn string) []api.HostSteps {
 	return a.detachSteps(iqn)
 }
 
-// DetachOutdatedVolume is like DetachVolume for the gateway that had a served volume before. The
-// commands do not wait for that gateway, and discard the writes that the host has cached.
-func DetachOutdatedVolume(v api.ServedVolume) []api.HostSteps {
-	a := attachment{export: v.Name, elsewhere: true, outdated: true}
-	u, err := url.Parse(v.Attach.ISCSI)
-	if err != nil {
-		return a.detachSteps("")
-	}
-	return a.detachSteps(targetOf(u))
-}
-
 // targetOf returns the target name in an iSCSI URI.
 func targetOf(u *url.URL) string {
 	iqn, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
