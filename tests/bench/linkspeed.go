@@ -88,9 +88,9 @@ func (c speedCase) measure(ctx context.Context, o options) (figures []string, er
 	return figures, err
 }
 
-// hopelessFactor is how many times as long as the other mirror a mirror must take in the first
-// round to be left out of the later rounds.
-const hopelessFactor = 1.25
+// slowerMirrorRatioMax limits the slower mirror's time in the first round, as a ratio to the faster
+// mirror's time. Above it, the later rounds leave the slower mirror out.
+const slowerMirrorRatioMax = 1.25
 
 // raceMirrors lets Weir and both mirrors take turns. For each round, it returns Weir's turn and the
 // turn of the faster mirror.
@@ -107,7 +107,7 @@ func raceMirrors(rounds int, turn func(contender) (speedTurn, error)) (weir, pee
 		}
 
 		best := min(first[compressing].seconds, first[plain].seconds)
-		if i != ours && first[i].seconds > hopelessFactor*best {
+		if i != ours && first[i].seconds > slowerMirrorRatioMax*best {
 			return speedTurn{seconds: math.Inf(1)}, nil
 		}
 		return turn(contenders[i])
