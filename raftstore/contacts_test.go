@@ -78,3 +78,42 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	wantErr(t, n.members.Registrar.Enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Subject: gw}), nil)
 	want("with a new key", nil, contact.Unreachable)
 }
+
+// A gateway that takes a group back after a cutover may be lost before its next report. The cluster
+// must not take the group for moved, because a failover of the gateway would leave it out.
+func TestUndoneCutoverNeedsNoReport(t *testing.T) {
+	reports := map[string]func(group []byte) *rpc.GatewayReport{
+		"first group": func(group []byte) *rpc.GatewayReport {
+			return &rpc.GatewayReport{Group: group, Moved: true}
+		},
+		"further group": func(group []byte) *rpc.GatewayReport {
+			return &rpc.GatewayReport{Complete: true, More: []*rpc.GroupLag{{Group: group, Moved: true}}}
+		},
+	}
+
+	for name, report := range reports {
+		t.Run(name, func(t *testing.T) {
+			g := startCluster(t, 1).gateway()
+			g.mustOpen()
+			g.commit("")
+
+			want := func(when string, request *rpc.StatusRequest, state contact.State) {
+				t.Helper()
+				reply, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
+				wantErr(t, err, nil)
+				if got := reply.GetGroups()[0].GetContact().GetState(); got != string(state) {
+					t.Errorf("%s: %s, want %s", when, got, state)
+				}
+			}
+
+			own := g.id
+			g.id = ident.NewUUID()
+			wantErr(t, g.open(true), nil)
+			want("after the cutover", &rpc.StatusRequest{Gateway: report(g.group.UUID[:])}, contact.Moved)
+
+			g.id = own
+			wantErr(t, g.open(true), nil)
+			want("after the takeover", &rpc.StatusRequest{}, contact.Online)
+		})
+	}
+}

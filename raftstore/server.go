@@ -49,7 +49,7 @@ type services struct {
 func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
 	s.packs = commit.NewPackService(n.ctx, &n.wg, n.raft, n.peers, st, m.Reports, o.fault, n.log)
-	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, s.packs, o.Now, o.fault, n.log)
+	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, n.contacts, s.packs, o.Now, o.fault, n.log)
 	s.lending = dedup.New(n.raft, st.Copies, s.packs, dedup.NewSeedService(n.raft, n.peers, o.Seeds), o.Lending, st.Keys != nil)
 	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
 	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)

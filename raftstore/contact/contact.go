@@ -1,6 +1,7 @@
 package contact
 
 import (
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -91,6 +92,23 @@ func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
 	}
 
 	return GroupReport{Group: group}, r.Complete
+}
+
+// resumed returns a copy of r in which the gateway is running and group is not cut over.
+func (r *Report) resumed(group ident.UUID) *Report {
+	out := *r
+	out.Leaving = false
+	if out.Group == group {
+		out.Moved = false
+	}
+
+	out.More = slices.Clone(r.More)
+	for i := range out.More {
+		if out.More[i].Group == group {
+			out.More[i].Moved = false
+		}
+	}
+	return &out
 }
 
 // Call is the latest call of a gateway.

@@ -3,6 +3,8 @@ package contact
 import (
 	"sync"
 	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 const (
@@ -77,6 +79,22 @@ func (b *Tracker) Record(gateway string, r *Report) {
 		return // a call made by a command, between two periodic reports
 	}
 	b.putLocked(gateway, entry{at: now, stamp: max(last.stamp+1, now.UnixNano()), report: r})
+}
+
+// RecordResumed records that a gateway writes to a group again. If its latest report says that the
+// group was cut over, that part is withdrawn, because the gateway may be lost before it reports
+// again.
+func (b *Tracker) RecordResumed(gateway string, group ident.UUID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	last := b.mu.calls[gateway]
+	if said, _ := last.report.Of(group); !said.Moved {
+		return
+	}
+
+	now := b.now()
+	b.putLocked(gateway, entry{at: now, stamp: max(last.stamp+1, now.UnixNano()), report: last.report.resumed(group)})
 }
 
 // Merge adds the calls that another node knows of, if they are newer than the Tracker's.

@@ -467,9 +467,6 @@ func (s *twoSites) undoCutover() {
 
 // releaseDisks takes the other ways that the node offers for a lost gateway.
 func (s *twoSites) releaseDisks() {
-	// The node learns of an undone cutover only with the gateway's next report.
-	s.standby.await("weir group show gw1/archive | grep 'gateway gw1 is online'")
-
 	s.loseSource()
 	s.advice.Follow("--dry-run")
 	s.standby.run("weir failover gw1")

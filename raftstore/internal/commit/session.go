@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/internal/convert"
 	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/internal/interceptor"
@@ -24,24 +25,34 @@ import (
 // SessionService grants session terms to gateways, turns their commits into points, and deletes
 // groups. It is also the witness of gateway pairs.
 type SessionService struct {
-	raft    *consensus.Server
-	reports *members.Reports
-	levels  *members.Levels
-	packs   *PackService
-	now     func() time.Time
-	fault   fault.Hook
-	log     *slog.Logger
-	clocks  clocks
+	raft     *consensus.Server
+	reports  *members.Reports
+	levels   *members.Levels
+	contacts *contact.Tracker
+	packs    *PackService
+	now      func() time.Time
+	fault    fault.Hook
+	log      *slog.Logger
+	clocks   clocks
 
 	ownership groupLocks // held from checking a group's owner until the change of owner is applied
 	naming    sync.Mutex // held from choosing the name of a machine until it is applied; taken after ownership
 }
 
 // NewSessionService returns a new SessionService.
-func NewSessionService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, packs *PackService,
-	now func() time.Time, hook fault.Hook, log *slog.Logger,
+func NewSessionService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, contacts *contact.Tracker,
+	packs *PackService, now func() time.Time, hook fault.Hook, log *slog.Logger,
 ) *SessionService {
-	return &SessionService{raft: raft, reports: reports, levels: levels, packs: packs, now: now, fault: hook, log: log}
+	return &SessionService{
+		raft:     raft,
+		reports:  reports,
+		levels:   levels,
+		contacts: contacts,
+		packs:    packs,
+		now:      now,
+		fault:    hook,
+		log:      log,
+	}
 }
 
 // LockGroup waits until no other call is changing the owner of the group, and blocks such calls
@@ -61,6 +72,11 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	granted, err := s.grantAfterHandover(ctx, cmd, r)
 	if err != nil {
 		return nil, err
+	}
+
+	// The session may have undone a cutover. A failover of the gateway must then include the group.
+	if !consensus.View(s.raft, func(st *meta.State) bool { return st.HasNoWriter(cmd.Group) }) {
+		s.contacts.RecordResumed(cmd.GatewayName, cmd.Group.UUID)
 	}
 
 	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(cmd.Group).Head() })
