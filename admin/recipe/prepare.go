@@ -43,7 +43,8 @@ ExecStart=/bin/sh -c "while :; do \
 ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
   while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do \
     for dir in $$dirs; do \
-      findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir || umount $$dir; \
+      if findmnt -s -O _netdev $$dir >/dev/null && systemctl stop $$dir; then continue; fi; \
+      umount $$dir; \
     done; \
     sleep 1; \
   done; \
