@@ -203,6 +203,11 @@ func (r FailbackRun) Title() string {
 	return r.FailbackScope.Title()
 }
 
+// Returns reports whether the failback brings a group home.
+func (r FailbackRun) Returns(g Group) bool {
+	return slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.GroupID == g.ID && m.LeftOut == "" })
+}
+
 // Command is like FailbackScope.Command, but names a group of attached volumes as at its home.
 func (r FailbackRun) Command() string {
 	if r.Plan == "" && r.OnlyVolumes() && !r.OfGateway() {

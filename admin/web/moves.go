@@ -112,10 +112,6 @@ func closeSteps(groups []api.Group) (steps []string) {
 // followsFromFailback reports whether an alert, or the health in the form of an alert, only repeats
 // that a failback is not finished.
 func followsFromFailback(st api.Status, run api.FailbackRun, a api.Alert) bool {
-	returns := func(g api.Group) bool {
-		return slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.ID && m.LeftOut == "" })
-	}
-
 	switch {
 	case a.Rule == api.RuleHealth:
 		return a.Failback == run.FailbackScope.Title() || (a.Text != "" && a.Text == run.Health().Reason)
@@ -123,14 +119,14 @@ func followsFromFailback(st api.Status, run api.FailbackRun, a api.Alert) bool {
 		return false
 	case a.Subject == "": // the health stands for all groups that are read-only
 		hasOtherCause := func(g api.Group) bool {
-			return g.Health.Rule == api.RuleReadOnly && (!returns(g) || !isOutdated(g))
+			return g.Health.Rule == api.RuleReadOnly && (!run.Returns(g) || !isOutdated(g))
 		}
 		return !slices.ContainsFunc(st.Groups, hasOtherCause)
 	}
 
 	return slices.ContainsFunc(st.Groups, func(g api.Group) bool {
 		atHome := g.Gateway != nil || isOutdated(g)
-		return returns(g) && atHome && isAbout(a, g)
+		return run.Returns(g) && atHome && isAbout(a, g)
 	})
 }
 

@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -58,9 +57,8 @@ func isReadOnly(h api.Health) bool {
 }
 
 func failbackOf(g api.Group, runs []api.FailbackRun) (_ api.FailbackRun, found bool) {
-	returns := func(m api.FailbackMachine) bool { return m.GroupID == g.ID && m.LeftOut == "" }
 	for _, run := range runs {
-		if slices.ContainsFunc(run.Machines, returns) {
+		if run.Returns(g) {
 			return run, true
 		}
 	}

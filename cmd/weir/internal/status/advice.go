@@ -64,8 +64,7 @@ func reminderAdvice(s api.Status) string {
 }
 
 func isFailingBack(s api.Status, g api.Group) bool {
-	returns := func(m api.FailbackMachine) bool { return m.GroupID == g.ID && m.LeftOut == "" }
-	return slices.ContainsFunc(s.Failbacks, func(r api.FailbackRun) bool { return slices.ContainsFunc(r.Machines, returns) })
+	return slices.ContainsFunc(s.Failbacks, func(r api.FailbackRun) bool { return r.Returns(g) })
 }
 
 // failbackAdvice returns the next step of a failback, unless the health or the situation has it.
