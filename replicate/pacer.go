@@ -22,7 +22,7 @@ const (
 	firstRoundBacklog = 64 << 20
 
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they
-	// are not overlapped.
+	// are not overlapped; see overlaps.
 	overlapMax = 10 * time.Second
 
 	// An epoch of a database has at least scatteredWrites writes, of less than scatteredBytes on
@@ -141,7 +141,14 @@ func (p *pacer) burstEffort(beside int64) codec.Effort {
 
 // overlaps reports whether it is worth starting the next epoch before this one is committed.
 func (p *pacer) overlaps(e effort) bool {
-	return e.bytes >= p.least && p.took > 0 && p.took < overlapMax
+	if e.bytes < p.least || p.took == 0 {
+		return false
+	}
+
+	// The strongest compressor needs seconds for the first pack of an epoch, and the link is idle
+	// meanwhile. Outside a burst, it is more important that the next epoch has the newest writes.
+	slowStart := e.Pressure <= codec.SlowLink && e.BurstBytes > 0
+	return slowStart || p.took < overlapMax
 }
 
 // committed records the measurements of an epoch that was packaged with the effort e.

@@ -182,3 +182,28 @@ func TestPacerCompressesUntilTheLinkIsFast(t *testing.T) {
 		}
 	}
 }
+
+// Long epochs are overlapped only in a burst on a slow link, which would otherwise be idle while the
+// first pack of each epoch is compressed.
+func TestPacerOverlapsLongEpochsOfASlowBurst(t *testing.T) {
+	const large = 4 * burstMin
+	for _, c := range []struct {
+		name string
+		sent int64 // by the previous epoch, in a minute; 0: there was none
+		next demand
+		want bool
+	}{
+		{"burst on an unknown link", 0, demand{bytes: large, backlog: large}, false},
+		{"burst on a slow link", 60e6, demand{bytes: large, backlog: large}, true},
+		{"burst on a faster link", 600e6, demand{bytes: large, backlog: large}, false},
+		{"database on a slow link", 60e6, demand{bytes: large, writes: large >> 13, backlog: large}, false},
+	} {
+		p := stoppedPacer()
+		if c.sent > 0 {
+			p.committed(effort{bytes: large}, stages.Epoch{PackBytes: c.sent, Times: stages.Times{stages.Link: time.Minute}})
+		}
+		if got := p.overlaps(p.choose(c.next)); got != c.want {
+			t.Errorf("%s: overlaps returns %v", c.name, got)
+		}
+	}
+}
