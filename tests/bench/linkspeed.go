@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -19,14 +20,16 @@ type speedCase struct {
 }
 
 // speedCases are sized so that the peer needs at least ten seconds, and three rounds of all cases
-// take less than half an hour.
+// take about half an hour. Weir measures the link with its first epoch, so a copy of programs has
+// several epochs, and the short copy has only one.
 var speedCases = []speedCase{
 	{databaseContent, 10, 100},
 	{databaseContent, 100, 400},
 	{databaseContent, 1000, 800},
-	{programsContent, 10, 64},
+	{programsContent, 10, 256},
 	{programsContent, 100, 640},
 	{programsContent, 1000, 2048},
+	{shortCopyContent, 10, 64},
 	{randomContent, 10, 16},
 	{randomContent, 100, 160},
 	{randomContent, 1000, 2048},
@@ -75,8 +78,8 @@ func (c speedCase) measure(ctx context.Context, o options) (figures []string, er
 	o.imageMiB = c.mib
 
 	err = c.content.with(ctx, o, func(load recordedLoad) error {
-		weir, peer, err := raceMirrors(o.rounds, func(who contender) (speedTurn, error) {
-			return c.turn(ctx, o, load, who)
+		weir, peer, err := raceMirrors(o.rounds, func(who contender, limit time.Duration) (speedTurn, error) {
+			return c.turn(ctx, o, load, who, limit)
 		})
 		if err != nil {
 			return err
@@ -92,25 +95,46 @@ func (c speedCase) measure(ctx context.Context, o options) (figures []string, er
 // mirror's time. Above it, the later rounds leave the slower mirror out.
 const slowerMirrorRatioMax = 1.25
 
+// turnFunc runs the turn of a contender. A turn that exceeds limit fails with errTooSlow.
+type turnFunc func(who contender, limit time.Duration) (speedTurn, error)
+
+var errTooSlow = errors.New("the turn has exceeded its time limit")
+
 // raceMirrors lets Weir and both mirrors take turns. For each round, it returns Weir's turn and the
 // turn of the faster mirror.
-func raceMirrors(rounds int, turn func(contender) (speedTurn, error)) (weir, peer []speedTurn, err error) {
+func raceMirrors(rounds int, turn turnFunc) (weir, peer []speedTurn, err error) {
 	contenders := []contender{compressingMirror, weirContender, plainMirror} // Weir is next to both
 	const compressing, ours, plain = 0, 1, 2
 
 	var first []speedTurn
+	leftOut := speedTurn{seconds: math.Inf(1)}
+
+	// The plain mirror could take minutes on a slow link, so it is stopped once it has lost.
+	firstTurn := func(i int) (speedTurn, error) {
+		if i != plain {
+			return turn(contenders[i], settleMax)
+		}
+
+		seconds := slowerMirrorRatioMax * first[compressing].seconds
+		t, err := turn(plainMirror, time.Duration(seconds*float64(time.Second)))
+		if errors.Is(err, errTooSlow) {
+			return leftOut, nil
+		}
+		return t, err
+	}
+
 	turns, err := takeTurns(rounds, len(contenders), func(i int) (speedTurn, error) {
 		if len(first) < len(contenders) {
-			t, err := turn(contenders[i])
+			t, err := firstTurn(i)
 			first = append(first, t)
 			return t, err
 		}
 
 		best := min(first[compressing].seconds, first[plain].seconds)
 		if i != ours && first[i].seconds > slowerMirrorRatioMax*best {
-			return speedTurn{seconds: math.Inf(1)}, nil
+			return leftOut, nil
 		}
-		return turn(contenders[i])
+		return turn(contenders[i], settleMax)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -145,7 +169,9 @@ func speedFigures(written float64, weir, peer []speedTurn) []string {
 
 // turn sends the load through new servers. The link is limited only for the load, and not for the
 // content that precedes it.
-func (c speedCase) turn(ctx context.Context, o options, load recordedLoad, who contender) (t speedTurn, err error) {
+func (c speedCase) turn(ctx context.Context, o options, load recordedLoad, who contender,
+	limit time.Duration,
+) (t speedTurn, err error) {
 	err = who.run(ctx, o, func(r replicator) error {
 		if err := load.prepare(ctx, r); err != nil {
 			return err
@@ -153,7 +179,7 @@ func (c speedCase) turn(ctx context.Context, o options, load recordedLoad, who c
 		unix.Sync() // so that the disk has no work left from the preparation, or from the previous turn
 
 		err := withSlowLink(ctx, o, 1000*c.mbit, func(ctx context.Context) (err error) {
-			t, err = timeDelivery(ctx, o, load, r)
+			t, err = timeDelivery(ctx, o, load, r, limit)
 			return err
 		})
 		if err != nil {
@@ -170,22 +196,22 @@ func (c speedCase) turn(ctx context.Context, o options, load recordedLoad, who c
 	return t, nil
 }
 
-func timeDelivery(ctx context.Context, o options, load recordedLoad, r replicator) (speedTurn, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleMax)
-	defer cancel()
-
+func timeDelivery(ctx context.Context, o options, load recordedLoad, r replicator, limit time.Duration) (speedTurn, error) {
 	before, err := bytesOnLink(ctx, o.network)
 	if err != nil {
 		return speedTurn{}, err
 	}
 
+	limited, cancel := context.WithTimeoutCause(ctx, limit, errTooSlow)
+	defer cancel()
+
 	began := time.Now()
-	err = r.deliver(ctx, func() error {
-		_, err := load.replayTo(ctx, r.uri)
+	err = r.deliver(limited, func() error {
+		_, err := load.replayTo(limited, r.uri)
 		return err
 	})
 	if err != nil {
-		return speedTurn{}, err
+		return speedTurn{}, errors.Join(err, context.Cause(limited))
 	}
 	took := time.Since(began)
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Each round compares Weir with the faster mirror of that round. Only a hopeless mirror is left out
@@ -28,12 +29,15 @@ func TestRaceMirrors(t *testing.T) {
 			compressingMirror.name: c.compressed,
 		}
 
-		weir, peer, err := raceMirrors(3, func(who contender) (speedTurn, error) {
+		weir, peer, err := raceMirrors(3, func(who contender, limit time.Duration) (speedTurn, error) {
 			if len(left[who.name]) == 0 {
 				t.Fatalf("%s: %s has a turn too many", c.name, who.name)
 			}
 			seconds := left[who.name][0]
 			left[who.name] = left[who.name][1:]
+			if seconds > limit.Seconds() {
+				return speedTurn{}, errTooSlow
+			}
 			return speedTurn{contender: who.name, seconds: seconds}, nil
 		})
 		if err != nil {

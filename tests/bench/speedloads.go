@@ -19,9 +19,10 @@ type speedContent struct {
 }
 
 var (
-	databaseContent = speedContent{"Database", withDatabaseLoad}
-	programsContent = speedContent{"New programs", programsImage.withLoad}
-	randomContent   = speedContent{"Random data", randomImage.withLoad}
+	databaseContent  = speedContent{"Database", withDatabaseLoad}
+	programsContent  = speedContent{"New programs", programsImage.withLoad}
+	shortCopyContent = speedContent{"A short copy", programsImage.withLoad}
+	randomContent    = speedContent{"Random data", randomImage.withLoad}
 )
 
 // imageWriteBytes is the size of the writes that copy an image.
