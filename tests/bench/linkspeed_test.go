@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/xml"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -129,5 +131,38 @@ func TestSpeedChartIsCurrent(t *testing.T) {
 	}
 	if !bytes.Equal(chart, []byte(speedChart(bars))) {
 		t.Error("docs/images/speed.svg differs from the table of the job link-speed")
+	}
+}
+
+// The chart and the README's table repeat the table of the job, and the README has its worst case.
+func TestPublishedLinkSpeed(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile(filepath.Join("..", "..", path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+
+	bars, err := speedBars(read("docs/benchmarks.md"))
+	if err != nil || len(bars) != len(speedCases) {
+		t.Fatalf("the benchmarks have %d of %d cases: %v", len(bars), len(speedCases), err)
+	}
+	if read("docs/images/speed.svg") != speedChart(bars) {
+		t.Error("the chart does not show the table of the benchmarks")
+	}
+
+	quoted := tableRows(read("README.md"))
+	worst := slices.MinFunc(bars, func(a, b speedBar) int { return cmp.Compare(a.ratio, b.ratio) })
+	if quoted[worst.name()] == nil {
+		t.Errorf("the README lacks the worst case, %s", worst.name())
+	}
+
+	for _, bar := range bars {
+		want := fmt.Sprintf("%s | %.1f s | %.1f s | %.2f |", bar.name(), bar.weir, bar.peer, bar.ratio)
+		row := strings.Join(quoted[bar.name()], " | ")
+		if row != "" && !strings.HasPrefix(row, want) {
+			t.Errorf("the README has %q, want %q", row, want)
+		}
 	}
 }
