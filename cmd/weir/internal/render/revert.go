@@ -22,6 +22,12 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 		did, differ = "would revert", "differ"
 	}
 
+	// A dry run compares two recovery points. Even a few unsent bytes can discard a whole volume.
+	hasUnsent := v.Backlog != nil && (v.Backlog.Bytes > 0 || v.Backlog.Overflow)
+	if v.DryRun && hasUnsent {
+		differ += ", plus whatever the unsent writes have changed"
+	}
+
 	// A dry run stands in for a point of the journal with the nearest stored one.
 	number := fmt.Sprint(v.To.Point.End)
 	point, at := "point "+cmp.Or(v.To.Name, number), v.To.Time
@@ -97,7 +103,7 @@ func JournalNote(j api.JournalPoint, c *api.Coverage) string {
 // showBacklog prints what a revert must send before it can keep the present state, and whether the
 // quota allows that.
 func showBacklog(p *output.Printer, b *api.RevertBacklog) {
-	unsent, quota := output.Size(b.Bytes), "none"
+	unsent := output.Size(b.Bytes)
 	took := time.Duration(b.Seconds) * time.Second
 	if took > 0 {
 		unsent += fmt.Sprintf(", about %s to send", took)
@@ -105,12 +111,11 @@ func showBacklog(p *output.Printer, b *api.RevertBacklog) {
 	if b.Overflow {
 		unsent = "more than " + unsent
 	}
-	if b.Quota.Bytes > 0 {
-		quota = fmt.Sprintf("%s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
-	}
 
 	p.Line("  unsent writes of the group: %s", unsent)
-	p.Line("  quota: %s", quota)
+	if b.Quota.Bytes > 0 {
+		p.Line("  quota: %s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
+	}
 
 	switch {
 	case b.Quota.Full:

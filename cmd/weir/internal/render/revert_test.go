@@ -27,3 +27,20 @@ func TestRevertPreviewBeginsWithTheSelectedPoint(t *testing.T) {
 		t.Errorf("the preview begins with %q: %v", first, err)
 	}
 }
+
+// The preview must not say that nothing differs while a wipe of the volume is still unsent.
+func TestRevertPreviewNamesUnsentWrites(t *testing.T) {
+	for backlog, want := range map[api.RevertBacklog]string{
+		{}:               "web: 0 B differ\n",
+		{Bytes: 128}:     "web: 0 B differ, plus whatever the unsent writes have changed\n",
+		{Overflow: true}: "web: 0 B differ, plus whatever the unsent writes have changed\n",
+	} {
+		preview := api.Revert{DryRun: true, Volumes: []api.RevertVolume{{Name: "web"}}, Backlog: &backlog}
+
+		var out strings.Builder
+		err := output.Text(&out, func(p *output.Printer) { Revert(p, api.RevertRequest{}, preview, time.Now(), nil) })
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%+v: the preview lacks %q: %v\n%s", backlog, want, err, &out)
+		}
+	}
+}
