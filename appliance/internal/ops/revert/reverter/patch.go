@@ -77,9 +77,13 @@ type patch struct {
 func (p *patch) add(w write) error {
 	p.covered += w.n
 	if free, known := p.fs.Free(p.dir); known && free < p.covered+reservedBytes {
-		return api.Advise(fmt.Errorf("%w: the gateway's disk has no space for the revert: %d MiB differ so far, and %d MiB are left", api.ErrConflict, p.covered>>20, free>>20),
-			"free twice as much space as the data that differs; --dry-run shows the amount")
+		// The patch is deleted after the refusal, so its size counts on both sides.
+		needed := p.size + p.covered + reservedBytes
+		err := fmt.Errorf("%w: the gateway's disk has no space for the revert, which needs at least %d MiB; %d MiB are free",
+			api.ErrConflict, (needed+1<<20-1)>>20, (free+p.size)>>20)
+		return api.Advise(err, "make free space for twice the data that differs, plus %d MiB; --dry-run shows how much differs", reservedBytes>>20)
 	}
+
 	n, err := p.file.WriteAt(w.encode(), p.size)
 	p.size += int64(n)
 	return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -35,6 +36,23 @@ func TestEntry(t *testing.T) {
 func TestPatchLeavesRoom(t *testing.T) {
 	if err := (&patch{fs: vfs.OS{}, dir: t.TempDir(), covered: 1 << 60}).add(sample); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("more than the disk has space for: %v", err)
+	}
+}
+
+// shortDisk is a file system with a fixed amount of free space.
+type shortDisk struct {
+	vfs.FS
+	free int64
+}
+
+func (d shortDisk) Free(string) (int64, bool) { return d.free, true }
+
+// The refusal must ask for more space than the disk has once the patch is deleted.
+func TestPatchNamesTheSpaceThatItNeeds(t *testing.T) {
+	p := &patch{fs: shortDisk{free: 74 << 20}, size: 10 << 20, covered: 10 << 20}
+	err := p.add(write{n: 1 << 20})
+	if err == nil || !strings.Contains(err.Error(), "needs at least 85 MiB; 84 MiB are free") {
+		t.Errorf("the refusal is %v", err)
 	}
 }
 
