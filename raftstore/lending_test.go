@@ -123,6 +123,10 @@ func TestBorrowAcrossGroups(t *testing.T) {
 	if n := second.write(want, 5*4096); n > lentBytes/2 { // what a question in time does not answer is sent, a frame as a whole
 		t.Errorf("%d bytes for the second", n)
 	}
+	testenv.Until(t, "the status counts the commit", func() bool { return second.Status().DataBytes >= uint64(len(want)) })
+	if reported, sent := second.Status().PackBytes, second.traffic.Sent.Load(); reported > sent {
+		t.Errorf("the status reports packs of %d bytes, but only %d bytes were sent", reported, sent)
+	}
 
 	second.shows(c, append(make([]byte, 5*4096), want...))
 	third := c.borrowingGateway("c", 16<<20, func(r *ownGroup) replicate.Provider { return struct{ replicate.Provider }{r} })

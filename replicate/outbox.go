@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"context"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,7 +23,8 @@ type outbox struct {
 	begun    bool        // an upload has started
 	resuming bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
 
-	share *share
+	share        *share
+	deduplicated atomic.Int64 // bytes of the packs that the provider already had, and that were not sent
 }
 
 // newOutbox returns an outbox for one epoch. The caller must always call wait.
@@ -43,7 +45,9 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 			if len(p.Lent) > 0 {
 				if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
 					for _, l := range p.Lent {
-						m.PackSkipped(int64(l.Blocks) * pack.DedupBlockBytes)
+						skipped := int64(l.Blocks) * pack.DedupBlockBytes
+						m.PackSkipped(skipped)
+						o.deduplicated.Add(skipped)
 					}
 					return err
 				} // deduplication failed, so fall back to sending the whole pack

@@ -34,8 +34,9 @@ type shipment struct {
 	sent    bool        // MarkSent has returned, so the epoch's sequence range is fixed
 	accept  func()      // notifies the encoder of the commit
 
-	encodings map[ident.VolumeID]codec.EncodingCounts
-	scrambled map[ident.VolumeID]uint64 // bytes
+	encodings    map[ident.VolumeID]codec.EncodingCounts
+	scrambled    map[ident.VolumeID]uint64 // bytes
+	deduplicated int64                     // see outbox
 }
 
 // packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its
@@ -124,6 +125,7 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	}
 
 	h.commit, h.point, h.inline, h.sent = p.commit, p.commit.Point(), inline, false
+	h.deduplicated = p.out.deduplicated.Load()
 	return nil
 }
 
@@ -279,7 +281,7 @@ func (s *Shipper) committed(number uint64) error {
 	err := s.advanceShipment()
 	s.indexer.committed()
 	s.mu.Lock()
-	s.mu.status.add(h.commit, number)
+	s.mu.status.add(h.commit, number, h.deduplicated)
 	s.mu.status.DataBytes += committedData(h.epoch, h.commit)
 	s.mu.status.addEncodings(h.encodings)
 	s.mu.status.addScrambled(h.scrambled)

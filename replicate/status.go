@@ -31,7 +31,7 @@ type Status struct {
 	HeadNumber uint64          `json:"head_number"` // for display; 0 until the first commit of this process
 	HeadSealed time.Time       `json:"head_sealed"` // when the head's epoch was sealed
 	Commits    uint64          `json:"commits"`     // by this process
-	PackBytes  uint64          `json:"pack_bytes"`  // of these commits
+	PackBytes  uint64          `json:"pack_bytes"`  // of these commits, without the deduplicated blocks
 	DataBytes  uint64          `json:"data_bytes"`  // of these commits; see committedData
 
 	WentBack  *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
@@ -67,12 +67,12 @@ func (s *Status) addScrambled(of map[ident.VolumeID]uint64) {
 	}
 }
 
-func (s *Status) add(c *chain.Commit, number uint64) {
+func (s *Status) add(c *chain.Commit, number uint64, deduplicated int64) {
 	s.Head, s.HeadNumber = c.Point(), number
 	s.HeadSealed = time.Unix(0, c.Time)
 	s.Commits++
 	s.Refused, s.Damage, s.Remaining = nil, nil, nil
-	s.PackBytes += uint64(c.PackBytes())
+	s.PackBytes += uint64(c.PackBytes() - deduplicated)
 	for _, v := range c.Volumes {
 		sum := s.Volumes[v.Volume]
 		sum.Add(&v.Counts)

@@ -100,6 +100,9 @@ func (g *Gateway) halt() {
 // Group returns the group's ID.
 func (g *Gateway) Group() ident.GroupID { return g.group.ID() }
 
+// Status returns the status of the gateway's shipper.
+func (g *Gateway) Status() replicate.Status { return g.ship.Status() }
+
 // Volume returns the volume's ID.
 func (g *Gateway) Volume() ident.VolumeID { return g.volume.ID() }
 
