@@ -193,6 +193,8 @@ func CheckDisk(d *config.Disk, here bool) error {
 		return err
 	case !here && !filepath.IsAbs(d.Place):
 		return fmt.Errorf("the path %q on another computer must be absolute", d.Place)
+	case hasUnexpandedHome(d.Place):
+		return fmt.Errorf("the shell has not replaced the ~ in the path %q; write the full path, or $HOME in place of ~", d.Place)
 	}
 
 	abs, err := filepath.Abs(d.Place)
@@ -202,6 +204,16 @@ func CheckDisk(d *config.Disk, here bool) error {
 
 	d.Place = abs
 	return err
+}
+
+// hasUnexpandedHome reports whether a path begins with a ~ that is meant as the home directory. A
+// shell replaces it only at the start of a word, and so not in VOLUME:KIND:PLACE.
+func hasUnexpandedHome(path string) bool {
+	if !strings.HasPrefix(path, "~/") {
+		return false
+	}
+	_, err := os.Stat("~")
+	return err != nil
 }
 
 // CheckOutsideData refuses a local disk path that is inside the data directory.

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/appliance/config"
 )
 
 // TestAuthorityInPart checks that the next start completes a CA whose creation was interrupted. If
@@ -47,5 +50,22 @@ func TestFirstStartUnderAWrongClock(t *testing.T) {
 		if _, _, err := OwnCertificates(dir, right.Add(hours*time.Hour)); err != nil || OwnDirs(dir).Misdated(right) {
 			t.Errorf("%d hours off: the certificates are misdated, %v", hours, err)
 		}
+	}
+}
+
+// A path that begins with ~ is refused, unless a directory really has that name.
+func TestCheckDiskWithUnexpandedHome(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check := func() error { return CheckDisk(&config.Disk{Volume: "web", Kind: "raw", Place: "~/web.img"}, true) }
+
+	if err := check(); err == nil || !strings.Contains(err.Error(), "$HOME") {
+		t.Errorf("without such a directory: %v", err)
+	}
+
+	if err := os.Mkdir("~", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := check(); err != nil {
+		t.Errorf("with such a directory: %v", err)
 	}
 }
