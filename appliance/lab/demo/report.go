@@ -88,7 +88,8 @@ func (r *Report) addTotals(s api.Status) {
 // printTotals ends the table of the steps with the total, and shows the same traffic by class.
 func (r *Report) printTotals(out io.Writer) error {
 	fmt.Fprintln(out, stepRow("total", r.HostBytes, r.WireBytes))
-	fmt.Fprint(out, "\nWeir finds the changed parts of those writes, and sends each class differently.\n\n")
+	fmt.Fprint(out, "\nMany of the written bytes were unchanged. Weir finds the changes, and sends each\n"+
+		"class differently. A bar shows which part of a class's changes was sent.\n\n")
 	return classes.OfChunks(r.Chunks).PrintRows(out)
 }
 

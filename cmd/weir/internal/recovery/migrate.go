@@ -143,6 +143,9 @@ func showMigration(p *output.Printer, m api.Migration) {
 	if m.State == "done" {
 		showCutoverResult(p, m)
 	}
+	if m.Closed {
+		p.Line("  the migration is closed, so no alert reports that the moved data is unprotected")
+	}
 }
 
 func showCutoverResult(p *output.Printer, m api.Migration) {

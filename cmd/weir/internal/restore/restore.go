@@ -39,17 +39,17 @@ func Command() *cobra.Command {
 	r := &command{}
 
 	c := &cobra.Command{
-		Use:   "restore MACHINE --at POINT",
+		Use:   "restore VOLUME|MACHINE --at POINT",
 		Short: "Put a protected machine or an attached volume back to a recovery point or a time",
 		Args:  cobra.ExactArgs(1),
-		Long: "Run it at the machine's own gateway. It shows what it will do, and asks first. It saves the VM's present state as a snapshot\n" +
-			"for 30 days, and then writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
-			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
-			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
+		Long: "Run it at the gateway. It shows what it will do, and asks first. It saves the present state as a snapshot for 30 days.\n\n" +
 			"Give the name of an attached volume, or of its group for all volumes, to revert them. Hosts must detach them first.\n" +
 			"If a group and a volume have the same name, write GROUP/VOLUME for the volume, or GATEWAY/GROUP for the group.\n" +
 			"To bring back a deleted volume, write GROUP/VOLUME.\n" +
 			"At a node, the name of a recovery plan prints the command for each of its members.\n\n" +
+			"For a protected VM, it writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
+			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n" +
+			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
 			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
 			"POINT is a snapshot's name, a point's END, latest, or a time, which selects the newest point that is not after it:\n" + pointtime.Forms + ".",
 		Example: "  weir restore web --at \"yesterday 18:00\" --stop\n  weir restore web --at before-upgrade --as web-old\n" +

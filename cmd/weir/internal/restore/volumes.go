@@ -30,11 +30,12 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 				api.Step("to see the points, run", "weir snapshot list"))
 		}
 
-		var forMachine bool
+		var forMachine, unknown bool
 		err := r.remote.Do(func(d *client.Client) error {
 			st, _ := d.Status(c.Context()) // restoreMachine reports a failure
 			target, err := resolve(st, args[0])
-			forMachine = errors.Is(err, api.ErrNotFound) || !target.Group.Attached() || isMachine(c, d, args[0])
+			unknown = errors.Is(err, api.ErrNotFound)
+			forMachine = unknown || !target.Group.Attached() || isMachine(c, d, args[0])
 			switch {
 			case forMachine:
 				return nil
@@ -47,8 +48,13 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 			return r.revert(c, d, st, args[0], target)
 		})
 
-		if forMachine {
-			return restoreMachine(c, args)
+		if !forMachine {
+			return err
+		}
+
+		err = restoreMachine(c, args)
+		if unknown && errors.Is(err, api.ErrNotFound) && api.ProblemOf(err).Action == "" {
+			return api.WithAdvice(err, api.Step("to see the volumes and machines, run", "weir volume list", "weir machine list"))
 		}
 		return err
 	}
