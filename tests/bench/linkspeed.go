@@ -40,6 +40,7 @@ func (c speedCase) name() string { return c.content.name + ", " + c.link() }
 
 // The columns of the job "link-speed" that its chart uses.
 const (
+	writtenColumn     = "written, MB"
 	weirSecondsColumn = "Weir, s"
 	peerSecondsColumn = "peer, s"
 	speedRatioColumn  = "Weir's rate ÷ the peer's"
@@ -52,7 +53,7 @@ func linkSpeedJob() databaseJob {
 	job := databaseJob{
 		name:   "link-speed",
 		method: func(o options) string { return fmt.Sprintf("`go run ./tests/bench -rounds %d link-speed`", o.rounds) },
-		columns: []string{"case", "written, MB", weirSecondsColumn, peerSecondsColumn, "peer", speedRatioColumn,
+		columns: []string{"case", writtenColumn, weirSecondsColumn, peerSecondsColumn, "peer", speedRatioColumn,
 			"Weir's link, MB", "peer's link, MB"},
 	}
 

@@ -107,7 +107,7 @@ func TestSpeedChartBars(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := []rect{{"page", 0, "100%"}, {"faster", (barsLeft + barsRight) / 2, "140"}, {"slower", barsLeft, "140"}}
+	want := []rect{{"page", 0, "100%"}, {"faster", (barsLeft + barsRight) / 2, "110"}, {"slower", barsLeft, "110"}}
 	if !slices.Equal(image.Rects, want) {
 		t.Errorf("the chart has %v, want %v", image.Rects, want)
 	}
@@ -134,32 +134,31 @@ func TestSpeedChartIsCurrent(t *testing.T) {
 	}
 }
 
-// The chart and the README's table repeat the table of the job, and the README has its worst case.
-func TestPublishedLinkSpeed(t *testing.T) {
-	read := func(path string) string {
-		text, err := os.ReadFile(filepath.Join("..", "..", path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
+// The README's table repeats rows of the job's table, including the worst case.
+func TestReadmeQuotesLinkSpeed(t *testing.T) {
+	table, err := readSection("../../docs/benchmarks.md", "link-speed")
+	if err != nil {
+		t.Fatal(err)
 	}
 
-	bars, err := speedBars(read("docs/benchmarks.md"))
+	bars, err := speedBars(table)
 	if err != nil || len(bars) != len(speedCases) {
 		t.Fatalf("the benchmarks have %d of %d cases: %v", len(bars), len(speedCases), err)
 	}
-	if read("docs/images/speed.svg") != speedChart(bars) {
-		t.Error("the chart does not show the table of the benchmarks")
-	}
 
-	quoted := tableRows(read("README.md"))
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	quoted := tableRows(string(readme))
+
 	worst := slices.MinFunc(bars, func(a, b speedBar) int { return cmp.Compare(a.ratio, b.ratio) })
 	if quoted[worst.name()] == nil {
 		t.Errorf("the README lacks the worst case, %s", worst.name())
 	}
 
 	for _, bar := range bars {
-		want := fmt.Sprintf("%s | %.1f s | %.1f s | %.2f |", bar.name(), bar.weir, bar.peer, bar.ratio)
+		want := fmt.Sprintf("%s | %.0f MB | %.1f s | %.1f s | %.2f |", bar.name(), bar.written, bar.weir, bar.peer, bar.ratio)
 		row := strings.Join(quoted[bar.name()], " | ")
 		if row != "" && !strings.HasPrefix(row, want) {
 			t.Errorf("the README has %q, want %q", row, want)

@@ -12,6 +12,7 @@ import (
 // speedBar is one case in the chart of the job "link-speed".
 type speedBar struct {
 	speedCase
+	written    float64 // MB
 	weir, peer float64 // seconds
 	ratio      float64 // of the rates
 }
@@ -30,6 +31,7 @@ func speedBars(table string) ([]speedBar, error) {
 
 		bar := speedBar{speedCase: c}
 		figures := map[string]*float64{
+			writtenColumn:     &bar.written,
 			weirSecondsColumn: &bar.weir,
 			peerSecondsColumn: &bar.peer,
 			speedRatioColumn:  &bar.ratio,
@@ -63,8 +65,9 @@ const (
 
 	linkRight = 205 // right edge of the links' names
 	barsLeft  = 255 // leaves space for a label on each side of the bars
-	barsRight = 535
-	weirRight = 645 // right edges of the columns of seconds
+	barsRight = 475
+	sizeRight = 586 // right edges of the columns of figures
+	weirRight = 645
 	peerRight = 704
 )
 
@@ -88,16 +91,17 @@ func (s *svgText) text(x, y int, attributes, text string) {
 // speedChart returns an SVG image with a bar for each ratio. The bars start at 1 on a logarithmic
 // scale, so that half the rate and twice the rate have the same length.
 func speedChart(bars []speedBar) string {
-	const title = "Time until the other site has everything"
+	const title = "Speed on a link, compared with a block mirror"
 	const rightAligned, note = `text-anchor="end"`, ` class="note"`
 	position := speedScale(bars)
 	even := position(1)
 
 	var s svgText
 	s.text(16, 28, `font-size="16" font-weight="bold"`, title)
-	s.text(16, 48, note, "Weir's rate ÷ the rate of QEMU's mirror, with or without zstd, whichever is faster")
+	s.text(16, 48, note, "Weir's rate ÷ the rate of the faster QEMU mirror, until the other site has every write; logarithmic scale")
 	s.text(even-8, chartTop-12, rightAligned+note, "← slower")
 	s.text(even+8, chartTop-12, note, "Weir is faster →")
+	s.text(sizeRight, chartTop-12, rightAligned+note, "written")
 	s.text(weirRight, chartTop-12, rightAligned+note, "Weir")
 	s.text(peerRight, chartTop-12, rightAligned+note, "mirror")
 
@@ -153,6 +157,7 @@ func (s *svgText) bar(bar speedBar, y, start, end int) {
 	width := max(start, end) - left
 	fmt.Fprintf(s, `<rect class="%s" x="%d" y="%d" width="%d" height="18"/>`+"\n", class, left, y, width)
 
+	s.text(sizeRight, baseline, rightAligned, fmt.Sprintf("%.0f MB", bar.written))
 	s.text(weirRight, baseline, rightAligned, fmt.Sprintf("%.1f s", bar.weir))
 	s.text(peerRight, baseline, rightAligned, fmt.Sprintf("%.1f s", bar.peer))
 }
