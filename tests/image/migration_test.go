@@ -16,7 +16,7 @@ const (
 )
 
 // TestFromTwoImagesToAMigratedServer joins two appliances, adopts the disk of a bootable server and
-// adds a standby disk, with four forms. Linux hosts write to the volume at home, after a failover,
+// adds a standby disk, with three forms. Linux hosts write to the volume at home, after a failover,
 // and after the failback. After the cutover, the destination disk must equal what the last host has
 // read, and must boot.
 //
@@ -45,8 +45,8 @@ func TestFromTwoImagesToAMigratedServer(t *testing.T) {
 		})
 
 		steps := s.browse(homeURL, "adopt the server's disk, and add a standby disk", nil)
-		if forms := len(s.run("cat", filepath.Join(s.dir, "forms"))); forms != 4 {
-			t.Errorf("the standby disk is written after %d forms, want 4", forms)
+		if forms := len(s.run("cat", filepath.Join(s.dir, "forms"))); forms != 3 {
+			t.Errorf("the standby disk is written after %d forms, want 3", forms)
 		}
 
 		s.onHost(steps, "record home")

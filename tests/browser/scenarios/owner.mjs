@@ -115,14 +115,13 @@ const tasks = {
     await follow("Adopt a disk");
     await page.getByRole("radio", { name: "disk2" }).check();
     await page.locator("#name").fill("web");
+    await page.locator("#standby").selectOption(await page.locator("#standby option", { hasText: "disk2" }).getAttribute("value"));
     await page.locator("#released").check();
     await shot("form");
     await press("Adopt disk");
     await page.locator("#chap-secret").waitFor();
     const steps = { secret: await text("#chap-secret"), attach: await text("#attach-linux-iscsi") };
-    await page.locator("#standby").selectOption(await page.locator("#standby option", { hasText: "disk2" }).getAttribute("value"));
     await shot("adopted");
-    await press("Add standby disk");
     await page.locator("#state", { hasText: "Protected by recovery points and a standby disk" }).waitFor({ timeout: 4 * patience });
     return steps;
   },
@@ -145,7 +144,7 @@ const tasks = {
     await press("Fail over and serve");
     await sees(page, "main", "Attach volume web");
     await page.locator("summary", { hasText: "Linux over iSCSI" }).click();
-    return { attach: await page.locator("details[open] pre", { hasText: "--login" }).first().textContent() };
+    return { attach: await page.locator("details[open] pre", { hasText: "-o new" }).textContent() };
   },
 
   async "fail back"() {
