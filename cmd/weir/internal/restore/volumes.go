@@ -34,8 +34,9 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 		err := r.remote.Do(func(d *client.Client) error {
 			st, _ := d.Status(c.Context()) // restoreMachine reports a failure
 			target, err := resolve(st, args[0])
-			unknown = errors.Is(err, api.ErrNotFound)
-			forMachine = unknown || !target.Group.Attached() || isMachine(c, d, args[0])
+			knownMachine := isMachine(c, d, args[0])
+			unknown = errors.Is(err, api.ErrNotFound) && !knownMachine
+			forMachine = unknown || knownMachine || !target.Group.Attached()
 			switch {
 			case forMachine:
 				return nil
@@ -53,7 +54,7 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 		}
 
 		err = restoreMachine(c, args)
-		if unknown && errors.Is(err, api.ErrNotFound) && api.ProblemOf(err).Action == "" {
+		if unknown && errors.Is(err, api.ErrNotFound) {
 			return api.WithAdvice(err, api.Step("to see the volumes and machines, run", "weir volume list", "weir machine list"))
 		}
 		return err
