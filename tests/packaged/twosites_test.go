@@ -111,6 +111,7 @@ func (s *twoSites) listAlternatives() {
 	s.advice.Alternative("weir failover gw1", "it releases the disks without serving them")
 	s.advice.Alternative("weir cluster revoke gw1", "it retires the gateway")
 	s.advice.Transient("weir alert list", "a node advises it only while it relays a gateway's alert")
+	s.advice.Transient("weir failback * --status", "the status offers it only until the failback has cleaned up")
 }
 
 // addComputer lets the advice see everything that the page or the test runs on a computer.
