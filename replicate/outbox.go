@@ -24,7 +24,7 @@ type outbox struct {
 	resuming bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
 
 	share        *share
-	deduplicated atomic.Int64 // bytes of the packs that the provider already had, and that were not sent
+	deduplicated atomic.Int64 // bytes of blocks that were sent only as references
 }
 
 // newOutbox returns an outbox for one epoch. The caller must always call wait.

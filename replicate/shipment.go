@@ -36,7 +36,7 @@ type shipment struct {
 
 	encodings    map[ident.VolumeID]codec.EncodingCounts
 	scrambled    map[ident.VolumeID]uint64 // bytes
-	deduplicated int64                     // see outbox
+	deduplicated int64                     // bytes of its packs that were sent only as references
 }
 
 // packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its

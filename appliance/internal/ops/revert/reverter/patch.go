@@ -77,11 +77,15 @@ type patch struct {
 func (p *patch) add(w write) error {
 	p.covered += w.n
 	if free, known := p.fs.Free(p.dir); known && free < p.covered+reservedBytes {
-		// The patch is deleted after the refusal, so its size counts on both sides.
-		needed := p.size + p.covered + reservedBytes
+		// The refusal deletes the patch, and the next attempt writes it again.
+		const mib = 1 << 20
+		neededMiB := (p.size + p.covered + reservedBytes + mib - 1) / mib
+		freeMiB := (free + p.size) / mib
+
 		err := fmt.Errorf("%w: the gateway's disk has no space for the revert, which needs at least %d MiB; %d MiB are free",
-			api.ErrConflict, (needed+1<<20-1)>>20, (free+p.size)>>20)
-		return api.Advise(err, "make free space for twice the data that differs, plus %d MiB; --dry-run shows how much differs", reservedBytes>>20)
+			api.ErrConflict, neededMiB, freeMiB)
+		return api.Advise(err, "make free space for twice the data that differs, plus %d MiB; --dry-run shows how much differs",
+			reservedBytes/mib)
 	}
 
 	n, err := p.file.WriteAt(w.encode(), p.size)
