@@ -245,6 +245,57 @@ func TestVolumesFailBack(t *testing.T) {
 	declined(t, s.ctx, s.provider, 5, "failback", "v")
 }
 
+// A handover that is rolled back has already named a point. The failback removes that name too,
+// whether it then succeeds or is canceled, and keeps a user's snapshot of a similar name.
+//
+//weir:full-only
+func TestInterruptedHandoverLeavesNoSnapshot(t *testing.T) {
+	const own = "cutover-20270101-120000"
+
+	for _, ending := range []string{"finished", "canceled"} {
+		t.Run(ending, func(t *testing.T) {
+			s := startServedSites(t)
+			s.failOver()
+			s.weir(s.standby, "snapshot", "create", "v@"+own)
+			working := dialNBD(t, s.standby, "v")
+			s.hold()
+			s.proceed()
+			s.awaitHostNamed("gw2")
+
+			// The quota fails this attempt after it has named its point, and the hook fails the next ones.
+			hook(t, s.standby, "quiesce", "exit 1")
+			s.weir(s.provider, "group", "quota", "gw1/main", "1M")
+			s.must(errors.Join(working.WriteAt(s.model["v"], 0, true), working.Close()))
+			s.await("the handover is refused", func(r api.FailbackRun) bool { return strings.Contains(r.Machines[0].Error, "quota") })
+			s.weir(s.provider, "group", "quota", "gw1/main", "1G")
+			testenv.Until(t, "the point of that attempt is stored", func() bool { return len(s.cutoverSnapshots(s.standby)) == 2 })
+
+			owner := s.standby
+			if ending == "canceled" {
+				s.weir(s.provider, "failback", "v", "--cancel")
+			} else {
+				hook(t, s.standby, "quiesce", "exit 0")
+				s.awaitStage(api.StageDone)
+				owner = s.gateway
+			}
+
+			if left := s.cutoverSnapshots(owner); !slices.Equal(left, []string{own}) {
+				t.Errorf("the snapshots are %q, want only %s", left, own)
+			}
+		})
+	}
+}
+
+// cutoverSnapshots returns the names of the snapshots of v that start like that of a cutover.
+func (s *servedSites) cutoverSnapshots(d *harness.Daemon) (names []string) {
+	for _, p := range answerOf[[]api.Snapshot](s.t, s.ctx, d, "snapshot", "list", "v") {
+		if strings.HasPrefix(p.Name, "cutover-") {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
 // Each daemon is killed after every task, in a round trip of its own.
 //
 //weir:full-only

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -229,7 +230,13 @@ func (n nodeTasks) replacedPoint(ctx context.Context, o failback.Order) (*rpc.Po
 // removeSnapshots removes the names that serving the group at the standby site and its handover
 // have given to points. The points stay until retention deletes them.
 func (n nodeTasks) removeSnapshots(ctx context.Context, o failback.Order) error {
-	automatic := map[string]string{fmt.Sprint(o.Last.End): "cutover-"} // by point, the start of its name
+	if err := n.removeName(ctx, o.Group, handoverSnapshot(o.Failback)); err != nil {
+		return err
+	}
+
+	// automatic gives, by point, the start of its name. A gateway before release 0.8.0 names the
+	// handover's point after the time, so that point is found by its number.
+	automatic := map[string]string{fmt.Sprint(o.Last.End): migration.SnapshotPrefix}
 	if !o.Canceled && len(o.Adopted) > 0 {
 		automatic["overwrite"] = "overwrite"
 		automatic[o.Base] = "replaced-"
@@ -247,4 +254,21 @@ func (n nodeTasks) removeSnapshots(ctx context.Context, o failback.Order) error 
 	}
 
 	return nil
+}
+
+// removeName removes a name from all points that have it, from the newest to the first locked one.
+func (n nodeTasks) removeName(ctx context.Context, groupID, name string) error {
+	for {
+		p, err := n.point(ctx, groupID, name, "")
+		if err == nil {
+			err = n.namePoint(ctx, p, "")
+		}
+
+		if errors.Is(err, api.ErrNotFound) || errors.Is(err, rpc.ErrInUse) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }

@@ -104,8 +104,12 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 		}
 	}
 
-	return migration.HandOver(ctx, g, awaitHosts, func(api.Progress) {})
+	return migration.HandOver(ctx, g, handoverSnapshot(p.Failback), awaitHosts, func(api.Progress) {})
 }
+
+// handoverSnapshot returns the name that every attempt of a failback's handover gives to its last
+// point. A node can thereby tell these snapshots from those of other cutovers.
+func handoverSnapshot(failbackID string) string { return migration.SnapshotPrefix + failbackID }
 
 func (s standbyVolumes) Seal(ctx context.Context, p failback.Permit) (api.Point, error) {
 	id, err := groupID(p.Group)

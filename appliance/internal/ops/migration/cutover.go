@@ -33,6 +33,7 @@ type cutover struct {
 	g        *group.Group
 	to       *migrate.Clone // destination of an instant cutover; otherwise nil
 	handover bool           // the destination is another gateway
+	snapshot string         // name of the last point; if empty, the name has the current time
 	report   func(api.Progress)
 	sealed   bool // Commit has sealed the group's last point
 
@@ -41,9 +42,12 @@ type cutover struct {
 
 // NewCutover returns the steps of the cutover of migration m, which run on g and send their
 // progress to report.
-func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress)) migrate.System {
+func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress)) *cutover {
 	return &cutover{g: g, to: m.Clone, handover: m.Handover, report: report}
 }
+
+// SnapshotPrefix starts the name of a cutover's last point.
+const SnapshotPrefix = "cutover-"
 
 const (
 	drainMax    = 30 * time.Minute // without progress
@@ -302,7 +306,8 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 
 	// A snapshot after this point would change the cluster's newest point, against which the group
 	// is fenced.
-	end, err := c.g.Path.SealLast(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
+	name := cmp.Or(c.snapshot, SnapshotPrefix+time.Now().UTC().Format("20060102-150405"))
+	end, err := c.g.Path.SealLast(ctx, name)
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
 	}

@@ -13,8 +13,9 @@ import (
 
 // HandOver gives a group up for another gateway, with all of its writes. After the quiesce hook it
 // calls stopHosts, which returns when no host uses the volumes. An error before the fence rolls the
-// handover back. A repeated call finishes an interrupted one.
-func HandOver(ctx context.Context, g *group.Group, stopHosts func(context.Context) error, report func(api.Progress)) error {
+// handover back. A repeated call finishes an interrupted one. The last point is named snapshot, even
+// if the handover is then rolled back.
+func HandOver(ctx context.Context, g *group.Group, snapshot string, stopHosts func(context.Context) error, report func(api.Progress)) error {
 	x := Of(g)
 	switch m := x.current(); {
 	case m.Active() && m.Handover:
@@ -25,7 +26,12 @@ func HandOver(ctx context.Context, g *group.Group, stopHosts func(context.Contex
 			return err
 		}
 	}
-	return x.cutOver(ctx, func(sys migrate.System) migrate.System { return withoutHosts{withoutStart{sys}, g, stopHosts} }, report)
+
+	steps := func(c *cutover) migrate.System {
+		c.snapshot = snapshot
+		return withoutHosts{withoutStart{c}, g, stopHosts}
+	}
+	return x.cutOver(ctx, steps, report)
 }
 
 func (x *migration) startHandover(ctx context.Context) error {

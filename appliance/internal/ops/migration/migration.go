@@ -403,14 +403,14 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	if x.state() == migrate.Done && (awaited || x.g.Moved()) {
 		return x.show(ctx)
 	}
-	if err := x.cutOver(ctx, func(sys migrate.System) migrate.System { return sys }, report); err != nil {
+	if err := x.cutOver(ctx, func(c *cutover) migrate.System { return c }, report); err != nil {
 		return api.Migration{}, err
 	}
 	return x.show(ctx)
 }
 
 // cutOver runs the cutover. wrap may replace some of its steps.
-func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migrate.System, report func(api.Progress)) error {
+func (x *migration) cutOver(ctx context.Context, wrap func(*cutover) migrate.System, report func(api.Progress)) error {
 	run, m, end, err := x.begin(ctx)
 	if err != nil {
 		return err

@@ -89,7 +89,7 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 		err = c.Reach(planmove.Verified, disks)
 	}
 	if err == nil && x.state() != migrate.Done {
-		err = x.cutOver(ctx, func(sys migrate.System) migrate.System { return ordered{withoutStart{sys}, c, disks} }, func(api.Progress) {})
+		err = x.cutOver(ctx, func(sys *cutover) migrate.System { return ordered{withoutStart{sys}, c, disks} }, func(api.Progress) {})
 	}
 	if errors.Is(err, migrate.ErrResume) {
 		err = fmt.Errorf("%w: %w", planmove.ErrLeftStopped, err)

@@ -271,11 +271,11 @@ func (p *planMove) cutOverTogether(ctx context.Context) error {
 	var work sync.WaitGroup
 	var reporting sync.Mutex
 	for i, x := range p.groups {
-		wrap := func(sys migrate.System) migrate.System { return withoutStart{sys} }
+		wrap := func(sys *cutover) migrate.System { return withoutStart{sys} }
 		if joins[i] {
 			m := members[0]
 			members = members[1:]
-			wrap = func(sys migrate.System) migrate.System {
+			wrap = func(sys *cutover) migrate.System {
 				m.System = withoutStart{sys}
 				return m
 			}
