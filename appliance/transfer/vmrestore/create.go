@@ -132,6 +132,11 @@ func (d *disk) createVolume(l *libvirt.Libvirt) error {
 	}
 
 	if encryption := vm.Encryption(x); encryption != nil {
+		cipher := encryption.Ensure("cipher") // QEMU's defaults, except for the hash
+		cipher.Set("name", "aes")
+		cipher.Set("size", "256")
+		cipher.Set("mode", "xts")
+		cipher.Set("hash", luksHash)
 		target += encryption.String()
 	}
 

@@ -107,13 +107,16 @@ func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFu
 	return s, err
 }
 
-// overlayEncryption has the options of qemu-img for an encrypted saved file. The passphrase is
-// random, so it needs no slow derivation.
+// luksHash is the hash with which a new encrypted image derives its key.
 //
 // QEMU measures the speed of the hash, and versions before 9.2.1 fail if the measurement ends
 // within one tick of the kernel's clock. That happens with the default, SHA-256, on a processor
 // that has instructions for it. SHA-512 takes several ticks.
-const overlayEncryption = "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10,encrypt.hash-alg=sha512"
+const luksHash = "sha512"
+
+// overlayEncryption has the options of qemu-img for an encrypted saved file. The passphrase is
+// random, so it needs no slow derivation.
+const overlayEncryption = "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10,encrypt.hash-alg=" + luksHash
 
 // overlayCluster is the cluster size of a saved file. With 4 KiB, QEMU would limit the disk to 8
 // TiB.

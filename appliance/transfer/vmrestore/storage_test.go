@@ -238,6 +238,12 @@ func encryptedDisks(r *rig) {
 	r.must(os.Remove(r.Images[1]))
 	restore()
 	r.wantImage(r.Images[0]+".damaged", damaged)
+
+	for _, image := range r.Images {
+		if !bytes.Contains(r.read(image), []byte("sha512\x00")) {
+			r.t.Errorf("the LUKS header of %s does not name SHA-512, so creating it fails at random on a fast processor", image)
+		}
+	}
 }
 
 // writeAfter returns a function for Options.Progress that changes a byte in the middle of a file
