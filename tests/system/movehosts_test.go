@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
-	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -118,7 +116,8 @@ func TestFailoverAfterAPartialMove(t *testing.T) {
 }
 
 // TestFailbackOfAStoppedVMOnAClone returns a VM that a failover to an earlier point has defined,
-// and has never started.
+// and has never started. The idle gateway at home usually learns of the failover only while it
+// authorizes the failback.
 //
 //weir:extra
 func TestFailbackOfAStoppedVMOnAClone(t *testing.T) {
@@ -127,11 +126,6 @@ func TestFailbackOfAStoppedVMOnAClone(t *testing.T) {
 	s.setPlan("[{group: gw1/template, start: never}]")
 	s.weir(s.home.Daemon, "snapshot", "create", "template-vda@old")
 	s.weir(s.node, "failover", "--plan", "shop", "--force", "--at", "old")
-
-	testenv.Until(t, "gw1 has learned of the failover", func() bool {
-		p, err := client.Do(s.ctx, s.home.Client, calls.GetProtection, calls.OfMachine{Machine: "template"})
-		return err == nil && p.Ended()
-	})
 
 	s.expectRunning(s.standby)
 	s.failback(s.node, api.StageWaiting, "--plan", "shop")

@@ -280,6 +280,10 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	}
 
 	p.Domain.Create, p.Domain.Confirmed, p.Effect = p.Domain.Create || p.plan.Missing, p.plan.Confirmation, effectOf(p.plan)
+
+	if g, err := s.c.Groups.Find(o.Group); err == nil {
+		_ = awaitReadOnly(ctx, g) // checkStale refuses a VM that is still protected
+	}
 	_, err = s.c.checkStale(ctx, o.Group, p.Domain)
 	return p, err
 }
