@@ -32,7 +32,8 @@ func TestReplaceStandbyHost(t *testing.T) {
 	source.run(`weir snapshot retention db-vda --keep-last 33 --keep-daily 21; weir snapshot schedule set nightly --at 02:00 --expire 14d --group db
 		weir user add ann --role viewer <<<"a long enough password"`)
 	standby.run("weir recovery new site --bridge br0 --set; weir cluster retention 9")
-	backup := standby.run("weir backup fetch /tmp/p1.tar; base64 /tmp/p1.tar")
+	standby.run("weir backup fetch /tmp/p1.tar")
+	backup := standby.run("base64 /tmp/p1.tar")
 	source.await("grep -q '\"keep_last\": 33' " + gatewayData + "/group-records/db.json")
 
 	var former *host
