@@ -96,3 +96,31 @@ func TestRecoverForgetsNothing(t *testing.T) {
 		})
 	}
 }
+
+// A node that stops directly after its start still saves the changes that it has applied.
+func TestNotesAreSavedAfterAShortRun(t *testing.T) {
+	c := newTestCluster(t)
+	c.startNodes(1)
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
+	w.mustOpen()
+	c.stop("n1")
+
+	for quota := uint64(1 << 40); quota < 1<<45; quota *= 2 {
+		if r, err := c.start("n1").raft.Propose(&meta.SetQuota{Group: w.group, Bytes: quota}); err != nil || r.Err != nil {
+			t.Fatal(err, r.Err)
+		}
+		c.stop("n1")
+
+		notes, err := os.ReadFile(filepath.Join(c.dir, "n1", consensus.GroupNotes))
+		if err != nil {
+			t.Fatal(err)
+		}
+		saved, err := meta.Restore(bytes.NewReader(notes))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := saved.QuotaOf(w.group); got != quota {
+			t.Errorf("the notes have the quota %d, want %d", got, quota)
+		}
+	}
+}

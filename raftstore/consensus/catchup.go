@@ -117,7 +117,7 @@ func (s *Server) catchUpLoop() {
 // notifications.
 func (s *Server) catchUp() {
 	for to := s.progress.pendingIndex(); to > 0; to = s.progress.pendingIndex() {
-		if s.core.AppliedIndex() >= to && s.fsm.has(s.lastCommand(to)) {
+		if s.hasApplied(to) {
 			s.progress.reach(to)
 			s.fsm.deliver()
 			s.releaseVoteHold()
@@ -125,6 +125,12 @@ func (s *Server) catchUp() {
 			return
 		}
 	}
+}
+
+// hasApplied reports whether the State includes all entries up to index. Raft's own applied index
+// also counts the entries that are only queued for the state machine.
+func (s *Server) hasApplied(index uint64) bool {
+	return s.core.AppliedIndex() >= index && s.fsm.has(s.lastCommand(index))
 }
 
 // releaseVoteHold lets the node vote again if its data directory was a copy. See voteHold.

@@ -28,8 +28,9 @@ const notesInterval = time.Second
 // first waits until the node has replayed its own log, because it would otherwise write outdated
 // metadata.
 func (s *Server) saveNotesLoop() {
-	for last := s.core.LastIndex(); s.core.AppliedIndex() < last; {
-		if backoff.Sleep(s.ctx, 100*time.Millisecond) != nil {
+	for last := s.core.LastIndex(); !s.hasApplied(last); {
+		stopping := backoff.Sleep(s.ctx, 100*time.Millisecond) != nil
+		if stopping && !s.hasApplied(last) {
 			return
 		}
 	}
@@ -45,8 +46,12 @@ func (s *Server) saveNotesLoop() {
 			noted, count, next = st, st.MetadataVersion(), st.GroupMetadata()
 			return true, nil
 		})
-		if err != nil {
+		if err != nil && stopping {
 			return
+		}
+		if err != nil { // a change may have come together with the shutdown
+			stopping = true
+			continue
 		}
 
 		var b bytes.Buffer
