@@ -112,10 +112,7 @@ var operations = []operation{{
 	daemons: []string{node, standby},
 	needs:   []string{standby},
 	prepare: func(s *site) []command {
-		s.addVM()
-		s.startGateway(standby)
-		s.weir(node, "cluster site home gw1 gw2")
-		s.loseHome()
+		s.prepareAdoption()
 		return []command{{standby, s.protectVM() + " --adopt"}}
 	},
 	finished:  []check{heldBy(standby), protectedAt(standby), imageIsCurrent, pointIsCurrent},

@@ -228,6 +228,15 @@ func (s *site) addVM() {
 	s.weir(home, "snapshot create web-hda@later")
 }
 
+// prepareAdoption protects the VM web, adds a second gateway to its site, and stops the first one.
+func (s *site) prepareAdoption() {
+	s.addVM()
+	s.startGateway(standby)
+	s.weir(node, "cluster site home gw1 gw2")
+	s.shows(node, "machine list --json", `"identity"`) // a gateway reports the UUID up to a second after the first round
+	s.loseHome()
+}
+
 func (s *site) protectVM() string {
 	return "protect vm web --libvirt " + s.vm.Libvirt.URI + " --scratch " + s.vm.Scratch + ":64M"
 }

@@ -147,10 +147,7 @@ func TestStalledRestoreNamesItsObstacle(t *testing.T) {
 func TestStalledAdoptionNamesItsObstacle(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
-	s.addVM()
-	s.startGateway(standby)
-	s.weir(node, "cluster site home gw1 gw2")
-	s.loseHome()
+	s.prepareAdoption()
 	obstacle := s.path("gw2/groups/web.restoring")
 	s.must(os.WriteFile(obstacle, nil, 0o600))
 	r := s.begin(command{standby, s.protectVM() + " --adopt"})
