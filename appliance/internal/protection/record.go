@@ -50,6 +50,10 @@ type diskRecord struct {
 
 func (r *record) every() time.Duration { return seconds(r.Every) }
 
+// mayHaveTracking reports whether a protector has begun a round, and has not yet confirmed that it
+// removed its change tracking from the source.
+func (r *record) mayHaveTracking() bool { return r.Identity != "" && !r.Removed }
+
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 func (r *record) disk(name string) (diskRecord, bool) {

@@ -98,14 +98,7 @@ func describeEntry(entry *group.Entry) (api.Protection, bool) {
 		return api.Protection{}, false
 	}
 
-	r, err := readRecord(entry.Home.Dir())
-	if r == nil && err == nil {
-		return api.Protection{}, false
-	}
-
-	out := describeRecord(entry.Name, cmp.Or(r, &record{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther}}))
-	out.State, out.Reason = api.ProtectionFailing, closed.Error()
-	return out, true
+	return describeClosed(entry.Name, entry.Home.Dir(), closed)
 }
 
 // Protections implements admin.Protections.

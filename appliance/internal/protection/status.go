@@ -119,7 +119,7 @@ func (m *machine) describeSource() api.Protection {
 
 	ended, waits := m.ended(r), m.waitsForProvider(r)
 	staging := m.path.Staging()
-	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
+	out.Leftovers = ended != "" && r.mayHaveTracking()
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,6 +208,24 @@ func describeRecord(name string, r *record) api.Protection {
 		Standby:            r.Standby,
 		StandbyState:       api.StandbyDisksUnknown,
 	}
+}
+
+// describeClosed returns the status of a machine whose group is not open, or false if the group in
+// dir is an ordinary one. A protection that has ended keeps its state, so that no caller takes it
+// for an active one while the group is being opened or deleted.
+func describeClosed(name, dir string, closed error) (api.Protection, bool) {
+	r, err := readRecord(dir)
+	if r == nil && err == nil {
+		return api.Protection{}, false
+	}
+	if r == nil {
+		r = &record{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther}}
+	}
+
+	out := describeRecord(name, r)
+	out.State, out.Reason = cmp.Or(r.Ended, api.ProtectionFailing), closed.Error()
+	out.Leftovers = r.Ended != "" && r.mayHaveTracking()
+	return out, true
 }
 
 // diskOf returns the disk whose copy v is.
