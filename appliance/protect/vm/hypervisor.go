@@ -40,6 +40,9 @@ type hypervisor interface {
 	// busy reports whether an operation on the whole VM is in progress, such as a backup, a
 	// snapshot or a migration.
 	busy(ctx context.Context) bool
+	// mayCreateImages reports whether that operation is a snapshot or a backup, both of which can
+	// begin with create jobs.
+	mayCreateImages(ctx context.Context) bool
 
 	// monitor runs a QMP command, and agent a command of the guest agent. result may be nil.
 	monitor(ctx context.Context, command string, args qmp.Args, result any) error

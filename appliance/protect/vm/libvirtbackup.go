@@ -35,7 +35,7 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 	if err != nil {
 		return err
 	}
-	if err := checkNoStream(ctx, v); err != nil { // libvirt lists the nodes before it looks for conflicting jobs
+	if err := checkListable(ctx, v); err != nil { // libvirt lists the nodes before it looks for conflicting jobs
 		return err
 	}
 
@@ -44,23 +44,36 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 	})
 }
 
-// job reports whether the domain has a job, and whether that may be a backup. A failed query counts
-// as both, because libvirt refuses it during some jobs.
-func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
+// operation reports whether the domain has a job, and of which operation. The operation is unknown
+// after a restart of libvirt.
+func (v *libvirtVM) operation(ctx context.Context) (active bool, op libvirt.DomainJobOperation, err error) {
 	var kind int32
 	var stats []libvirt.TypedParam
-	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
+	err = v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
 		kind, stats, err = l.DomainGetJobStats(v.domain, 0)
 		return err
 	})
 
-	other := slices.ContainsFunc(stats, func(p libvirt.TypedParam) bool {
-		operation, _ := p.Value.I.(int32) // unknown after a restart of libvirt
-		return p.Field == "operation" && operation != int32(libvirt.DomainJobOperationStrUnknown) && operation != int32(libvirt.DomainJobOperationStrBackup)
-	})
+	for _, p := range stats {
+		if value, ok := p.Value.I.(int32); ok && p.Field == "operation" {
+			op = libvirt.DomainJobOperation(value)
+		}
+	}
+	return libvirt.DomainJobType(kind) != libvirt.DomainJobNone, op, err
+}
 
-	active = err != nil || libvirt.DomainJobType(kind) != libvirt.DomainJobNone
-	return active, active && !other
+// job reports whether the domain has a job, and whether that may be a backup. A failed query counts
+// as both, because libvirt refuses it during some jobs.
+func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
+	active, op, err := v.operation(ctx)
+	active = active || err != nil
+	return active, active && (op == libvirt.DomainJobOperationStrUnknown || op == libvirt.DomainJobOperationStrBackup)
+}
+
+func (v *libvirtVM) mayCreateImages(ctx context.Context) bool {
+	_, op, err := v.operation(ctx)
+	noStatisticsYet := virt.HasCode(err, libvirt.ErrInternalError) // as while a backup begins
+	return noStatisticsYet || op == libvirt.DomainJobOperationStrSnapshot || op == libvirt.DomainJobOperationStrBackup
 }
 
 func (v *libvirtVM) busy(ctx context.Context) bool {

@@ -135,20 +135,37 @@ func nvramOf(devices []blockDevice) *disk {
 	return nil
 }
 
-// checkNoStream returns errBusy while a blockpull has a job, even a finished one. It must directly
-// precede every call that lists QEMU's nodes. In QEMU 7.2, a stream job keeps its filter node,
-// without a child, from its end until it is dismissed, and query-named-block-nodes crashes on that
-// node in bdrv_refresh_filename.
-func checkNoStream(ctx context.Context, h hypervisor) error {
-	jobs, err := blockJobs(ctx, h)
-	if slices.ContainsFunc(jobs, func(j blockJob) bool { return j.Type == "stream" }) {
-		return fmt.Errorf("another program's stream job is using the VM's disks; %w", errBusy)
+// checkListable returns errBusy while query-named-block-nodes could crash QEMU 7.2. It must directly
+// precede every call that lists QEMU's nodes. There are two such times:
+//
+//   - A stream job, as of a blockpull, keeps its filter node without a child from its end until it
+//     is dismissed. The query crashes on that node in bdrv_refresh_filename.
+//   - A create job, as for the overlay of a snapshot, names its qcow2 node before it has read the
+//     header. The query fails an assertion on that node in qcow2_get_specific_info.
+func checkListable(ctx context.Context, h hypervisor) error {
+	var jobs []struct{ Type, Status string } // unlike query-block-jobs, this includes create jobs
+	if err := h.monitor(ctx, "query-jobs", nil, &jobs); err != nil {
+		return err
 	}
-	return err
+
+	backupRuns := false
+	for _, j := range jobs {
+		creating := j.Type == "create" && j.Status != "concluded"
+		if creating || j.Type == "stream" {
+			return fmt.Errorf("another program's %s job is using the VM's disks; %w", j.Type, errBusy)
+		}
+		backupRuns = backupRuns || j.Type == "backup"
+	}
+
+	// A create job takes only milliseconds, so one could begin between the two queries.
+	if !backupRuns && h.mayCreateImages(ctx) {
+		return fmt.Errorf("another program is taking a snapshot of the VM, or beginning a backup; %w", errBusy)
+	}
+	return nil
 }
 
 func blockNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
-	if err := checkNoStream(ctx, h); err != nil {
+	if err := checkListable(ctx, h); err != nil {
 		return nil, err
 	}
 	err = h.monitor(ctx, "query-named-block-nodes", qmp.Args{"flat": true}, &nodes)

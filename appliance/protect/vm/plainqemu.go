@@ -60,6 +60,9 @@ func (q *plainQEMU) busy(ctx context.Context) bool {
 	return err != nil || !slices.Contains([]string{"", "none", "completed", "failed", "cancelled"}, migration.Status)
 }
 
+// mayCreateImages returns false, because only QEMU's jobs show what another program does.
+func (q *plainQEMU) mayCreateImages(context.Context) bool { return false }
+
 func (q *plainQEMU) monitor(ctx context.Context, command string, args qmp.Args, result any) error {
 	conn, peer, err := dialQMP(ctx, q.config.QMP)
 	if err != nil {
