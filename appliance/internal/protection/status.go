@@ -218,7 +218,7 @@ func describeClosed(name, dir string, closed error) (api.Protection, bool) {
 	if r == nil && err == nil {
 		return api.Protection{}, false
 	}
-	if r == nil {
+	if r == nil { // the record is unreadable
 		r = &record{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther}}
 	}
 

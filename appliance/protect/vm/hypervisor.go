@@ -40,8 +40,8 @@ type hypervisor interface {
 	// busy reports whether an operation on the whole VM is in progress, such as a backup, a
 	// snapshot or a migration.
 	busy(ctx context.Context) bool
-	// mayCreateImages reports whether that operation is a snapshot or a backup, both of which can
-	// begin with create jobs.
+	// mayCreateImages reports whether a snapshot or a backup is in progress. Both can make QEMU
+	// create images.
 	mayCreateImages(ctx context.Context) bool
 
 	// monitor runs a QMP command, and agent a command of the guest agent. result may be nil.

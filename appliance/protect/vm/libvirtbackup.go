@@ -44,8 +44,8 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 	})
 }
 
-// operation reports whether the domain has a job, and of which operation. The operation is unknown
-// after a restart of libvirt.
+// operation reports whether the domain has a job, and which operation that job performs. The
+// operation is unknown after a restart of libvirt.
 func (v *libvirtVM) operation(ctx context.Context) (active bool, op libvirt.DomainJobOperation, err error) {
 	var kind int32
 	var stats []libvirt.TypedParam
@@ -70,9 +70,11 @@ func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
 	return active, active && (op == libvirt.DomainJobOperationStrUnknown || op == libvirt.DomainJobOperationStrBackup)
 }
 
+// mayCreateImages must not count every failed query, as busy does, because libvirt also refuses
+// the query during operations that create no image.
 func (v *libvirtVM) mayCreateImages(ctx context.Context) bool {
 	_, op, err := v.operation(ctx)
-	noStatisticsYet := virt.HasCode(err, libvirt.ErrInternalError) // as while a backup begins
+	noStatisticsYet := virt.HasCode(err, libvirt.ErrInternalError) // libvirt's answer while a backup begins
 	return noStatisticsYet || op == libvirt.DomainJobOperationStrSnapshot || op == libvirt.DomainJobOperationStrBackup
 }
 

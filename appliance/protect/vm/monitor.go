@@ -157,7 +157,8 @@ func checkListable(ctx context.Context, h hypervisor) error {
 		backupRuns = backupRuns || j.Type == "backup"
 	}
 
-	// A create job takes only milliseconds, so one could begin between the two queries.
+	// A create job takes only milliseconds, so one could begin between query-jobs and the listing.
+	// A running backup has created its images already, and keeps other operations away.
 	if !backupRuns && h.mayCreateImages(ctx) {
 		return fmt.Errorf("another program is taking a snapshot of the VM, or beginning a backup; %w", errBusy)
 	}
