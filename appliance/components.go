@@ -2,6 +2,9 @@ package appliance
 
 import (
 	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/appliance/failback/failbackservice"
+	"github.com/weirstor/weir/appliance/failback/restoregroup"
+	"github.com/weirstor/weir/appliance/failover"
 	"github.com/weirstor/weir/appliance/internal/adminport"
 	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -13,27 +16,24 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/inspect"
 	"github.com/weirstor/weir/appliance/internal/machines"
+	"github.com/weirstor/weir/appliance/internal/machines/retire"
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/ops/failbackservice"
-	"github.com/weirstor/weir/appliance/internal/ops/failover"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/internal/ops/move"
-	"github.com/weirstor/weir/appliance/internal/ops/plans"
-	"github.com/weirstor/weir/appliance/internal/ops/restoregroup"
-	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
-	"github.com/weirstor/weir/appliance/internal/ops/retire"
-	"github.com/weirstor/weir/appliance/internal/ops/revert"
-	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
-	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
-	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/internal/standby"
 	"github.com/weirstor/weir/appliance/internal/verify"
-	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/internal/volumes"
+	"github.com/weirstor/weir/appliance/internal/volumes/move"
+	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/pair/pairservice"
+	"github.com/weirstor/weir/appliance/plans/planservice"
+	"github.com/weirstor/weir/appliance/protect/protectservice"
+	"github.com/weirstor/weir/appliance/protect/vm/vmservice"
+	"github.com/weirstor/weir/appliance/restore/restoremachine"
+	"github.com/weirstor/weir/appliance/restore/revert"
+	"github.com/weirstor/weir/appliance/seed/seedservice"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -109,7 +109,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s := &System{proc: p, cluster: c, groups: groups}
 	s.adminPort = adminport.New(p, l.token, l.browsers)
 	s.clusterNode = node.New(p)
-	s.seeds = seeds.New(p, c)
+	s.seeds = seedservice.New(p, c)
 	s.clusterNode.Seeds = s.seeds.Set
 	s.renewals = cluster.NewRenewer(p)
 	s.selfReport = group.NewSelfReport(groups)
@@ -123,8 +123,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.gateway = gateway.New(groups, s.shared)
 	s.groupControl = gateway.NewSettings(groups)
 	s.volumes = volumes.New(p, groups)
-	s.protections = protection.New(groups, s.gateway)
-	s.vms = vms.New(p, s.protections, groups, s.gateway)
+	s.protections = protectservice.New(groups, s.gateway)
+	s.vms = vmservice.New(p, s.protections, groups, s.gateway)
 	s.protections.BeforeStop = s.vms.GiveUpAdoption
 
 	s.pointReader = points.NewReader(p, c, groups, s.pins)
@@ -144,7 +144,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.failbackService = restoregroup.NewFailbackService(groups)
 	nodeGate := gate.New("") // at a provider node, all groups share one gate
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, s.frontends, nodeGate)
-	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
+	s.plans = planservice.New(p, planservice.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 
@@ -170,7 +170,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.clusterNode.Revocations = clustersettings.RestoredRevocations(p.Config.Data)
 
 	s.clusterNode.PlanMover = struct {
-		*plans.Service
+		*planservice.Service
 		*failbackservice.Manager
 	}{s.plans, s.failbacks}
 
@@ -193,7 +193,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.clusterSettings = &clustersettings.Mirror{Proc: p, Cluster: c, Plans: s.plans, Policies: s.policies}
 	s.overview.Machines = s.machines.MachineList
 	s.overview.BeforeBackup = s.clusterSettings.Sync
-	s.pair = pairing.NewService(l.supervisor)
+	s.pair = pairservice.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs, s.overview.ClusterFacts = s.vms.Unprotected, s.machines.ClusterFacts
 	s.machines.Plans, s.machines.Protections, s.machines.Unprotected = s.plans.Summaries, s.protections, s.vms.Unprotected

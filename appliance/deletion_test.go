@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
+	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/tests/testenv"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
+	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/intercept/ident"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/weirstor/weir/appliance/internal/pairing"
+	"github.com/weirstor/weir/appliance/pair/pairservice"
 )
 
 // checkGroupsOpened lets the supervisor of a pair end a start in which groups have failed.
@@ -26,7 +26,7 @@ func (s *System) checkGroupsOpened(l restartState) error {
 func (s pairedGateway) FailedGroups() (dirs []string) {
 	for _, entry := range s.groups.All() {
 		if entry.Current().Err != nil {
-			dirs = append(dirs, filepath.Join(pairing.GroupsDir, entry.Name))
+			dirs = append(dirs, filepath.Join(pairservice.GroupsDir, entry.Name))
 		}
 	}
 	return dirs
@@ -38,7 +38,7 @@ func (s pairedGateway) DamagedClones(ctx context.Context, scrub bool) ([]string,
 }
 
 // CheckCertificate implements pair.Gateway.
-func (s pairedGateway) CheckCertificate() error { return pairing.CheckCertificate(s.proc.Config) }
+func (s pairedGateway) CheckCertificate() error { return pairservice.CheckCertificate(s.proc.Config) }
 
 // CheckLogs implements pair.Gateway.
 func (s pairedGateway) CheckLogs(ctx context.Context) error {
@@ -54,7 +54,7 @@ func (s pairedGateway) CheckLogs(ctx context.Context) error {
 func (s pairedGateway) CheckRange(ctx context.Context, path string, off, n int64) error {
 	dir := filepath.Dir(path)
 	for _, g := range s.groups.Serving() {
-		if dir == filepath.Join(pairing.GroupsDir, g.Name) {
+		if dir == filepath.Join(pairservice.GroupsDir, g.Name) {
 			return g.WhileOpen(ctx, func(context.Context) error {
 				g.Path.CheckFile(filepath.Base(path), off, n)
 				return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
-	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
+	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/daemon/systemd"
-	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/link"
+	"github.com/weirstor/weir/appliance/pair/pairservice"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -36,15 +36,15 @@ func JoinPair(ctx context.Context, data, token, linkAddress string) (PairJoined,
 		return PairJoined{}, err
 	}
 	defer lock.Close()
-	return pair.Join(ctx, pairing.Options(config.Config{Data: data}, Version(), nil, nil), parsed, linkAddress)
+	return pair.Join(ctx, pairservice.Options(config.Config{Data: data}, Version(), nil, nil), parsed, linkAddress)
 }
 
 // PairDir returns the directory in which the gateway in the directory data keeps its own state in a
 // pair.
-func PairDir(data string) string { return pairing.Dir(data) }
+func PairDir(data string) string { return pairservice.Dir(data) }
 
 // InPair reports whether the gateway in the directory data belongs to a pair.
-func InPair(data string) bool { return pair.IsMember(pairing.Dir(data)) }
+func InPair(data string) bool { return pair.IsMember(pairservice.Dir(data)) }
 
 // runGateway is Run for the role gateway. It runs the turns that the supervisor orders. A single
 // gateway has only one.
@@ -59,11 +59,11 @@ func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same r
 	}
 	defer lock.Close()
 
-	opt := pairing.Options(cfg, Version(), log, func(level, kind, text string) {
+	opt := pairservice.Options(cfg, Version(), log, func(level, kind, text string) {
 		daemon.Publish(same.eventLog, log, api.Event{Level: level, Kind: kind, Text: text})
 	})
 
-	setup, err := pairing.ConfiguredSetup(cfg, opt)
+	setup, err := pairservice.ConfiguredSetup(cfg, opt)
 	if err == nil && setup.Joins() {
 		err, setup = setup.Join(ctx), nil
 	}
@@ -100,7 +100,7 @@ func checkGateway(cfg *config.Config) error {
 
 // runTurn runs the gateway or the secondary's admin port until the role changes or the process must
 // end. setup may be nil.
-func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same restartState, setup *pairing.Setup, ready func(Ready)) (again bool, err error) {
+func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same restartState, setup *pairservice.Setup, ready func(Ready)) (again bool, err error) {
 	supervisor := same.supervisor
 	failed := func(err error) (bool, error) {
 		if supervisor.StartFailed(same.turn, err, ctx.Err() != nil) {

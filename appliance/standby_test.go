@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
+	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/migration/migrate"
 	"github.com/weirstor/weir/raftstore/disk"
 )
 

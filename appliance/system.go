@@ -13,6 +13,10 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/failback/failbackservice"
+	"github.com/weirstor/weir/appliance/failback/restoregroup"
+	"github.com/weirstor/weir/appliance/failover"
+	"github.com/weirstor/weir/appliance/failover/serving"
 	"github.com/weirstor/weir/appliance/internal/adminport"
 	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -24,29 +28,25 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/inspect"
 	"github.com/weirstor/weir/appliance/internal/machines"
+	"github.com/weirstor/weir/appliance/internal/machines/retire"
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/ops/failbackservice"
-	"github.com/weirstor/weir/appliance/internal/ops/failover"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/internal/ops/move"
-	"github.com/weirstor/weir/appliance/internal/ops/plans"
-	"github.com/weirstor/weir/appliance/internal/ops/restoregroup"
-	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
-	"github.com/weirstor/weir/appliance/internal/ops/retire"
-	"github.com/weirstor/weir/appliance/internal/ops/revert"
-	"github.com/weirstor/weir/appliance/internal/ops/serving"
-	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
-	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
-	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/internal/standby"
 	"github.com/weirstor/weir/appliance/internal/verify"
-	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/internal/volumes"
+	"github.com/weirstor/weir/appliance/internal/volumes/move"
+	"github.com/weirstor/weir/appliance/migration"
 	"github.com/weirstor/weir/appliance/pair"
+	"github.com/weirstor/weir/appliance/pair/pairservice"
+	"github.com/weirstor/weir/appliance/plans/planservice"
+	"github.com/weirstor/weir/appliance/protect/protectservice"
+	"github.com/weirstor/weir/appliance/protect/vm/vmservice"
+	"github.com/weirstor/weir/appliance/restore/restoremachine"
+	"github.com/weirstor/weir/appliance/restore/revert"
+	"github.com/weirstor/weir/appliance/seed/seedservice"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate"
 )
@@ -58,7 +58,7 @@ type System struct {
 
 	adminPort   *adminport.Port
 	clusterNode *node.Node
-	seeds       *seeds.Service
+	seeds       *seedservice.Service
 	cluster     *cluster.Client
 	renewals    *cluster.Renewer
 	groups      *group.Set
@@ -75,8 +75,8 @@ type System struct {
 	gateway         *gateway.Gateway
 	groupControl    *gateway.Settings
 	volumes         *volumes.Service
-	protections     *protection.Service
-	vms             *vms.Service
+	protections     *protectservice.Service
+	vms             *vmservice.Service
 	restores        *restoremachine.Service
 	points          *points.Catalog
 	scheduler       *points.Scheduler
@@ -94,12 +94,12 @@ type System struct {
 	migrations      *migration.Migrator
 	failbackService *restoregroup.FailbackService
 	failovers       *failover.Coordinator
-	plans           *plans.Service
+	plans           *planservice.Service
 	failbacks       *failbackservice.Manager
 	planMover       *migration.PlanMover
 	retirements     *retire.Service
 	reverts         *revert.Handler
-	pair            *pairing.Service
+	pair            *pairservice.Service
 }
 
 // backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the

@@ -16,25 +16,26 @@
 //
 // Each package below internal may import only packages of a lower layer. A lint reads this list.
 //
-//	1  convert      converts RPC messages and errors
-//	1  fault        names the steps at which tests make a node fail
-//	1  inventory    the rules by which the record of a machine changes
-//	1  watch        reduces polled lists to the items that changed
-//	2  interceptor  authorization, audit log and deadline for every call
-//	2  cloud        the cluster's S3 bucket, and the garbage collection of its objects
-//	3  store        the node's keys, wire packs, local copies and quotas
-//	4  commit       sessions, replication of packs to a quorum, and commits
-//	4  points       lists, names, pins, locks and reads of recovery points
-//	4  assembly     finds a point in the journals of a group's nodes, and makes it an ordinary point
-//	4  standby      calls about standby disks
-//	4  clones       routes calls about clones to their node
-//	4  plans        stores the documents of recovery plans, and routes the cutover of a plan to its
-//	                node
-//	4  dedup        lets a gateway reference content that the cluster already has
-//	4  scrub        scheduled and requested scrubs
-//	4  leader       the leader's periodic work: retention, lock clocks, replica moves
-//	4  status       node reports and the cluster's status
-//	4  recovery     offline rebuild of the index and of Raft's state
+//	1  internal/convert      converts RPC messages and errors
+//	1  internal/fault        names the steps at which tests make a node fail
+//	1  internal/inventory    the rules by which the record of a machine changes
+//	1  internal/watch        reduces polled lists to the items that changed
+//	2  internal/interceptor  authorization, audit log and deadline for every call
+//	2  internal/cloud        the cluster's S3 bucket, and the garbage collection of its objects
+//	3  internal/store        the node's keys, wire packs, local copies and quotas
+//	4  internal/commit       sessions, replication of packs to a quorum, and commits
+//	4  internal/points       lists, names, pins, locks and reads of recovery points
+//	4  internal/assembly     finds a point in the journals of a group's nodes, and makes it an
+//	                         ordinary point
+//	4  internal/standby      calls about standby disks
+//	4  internal/clones       routes calls about clones to their node
+//	4  internal/plans        stores the documents of recovery plans, and routes the cutover of a
+//	                         plan to its node
+//	4  internal/dedup        lets a gateway reference content that the cluster already has
+//	4  internal/scrub        scheduled and requested scrubs
+//	4  internal/leader       the leader's periodic work: retention, lock clocks, replica moves
+//	4  internal/status       node reports and the cluster's status
+//	4  internal/recovery     offline rebuild of the index and of Raft's state
 //
 // # The data directory
 //

@@ -42,7 +42,10 @@ func TestAdvisedCommandsWorkWithAnAppliance(t *testing.T) {
 		return err
 	}
 
-	for _, dir := range []string{"admin", "appliance/internal", "appliance/pair", "appliance/recovery"} {
+	daemonCode := []string{"admin", "appliance/internal", "appliance/failback", "appliance/failover", "appliance/machine/hypervisor",
+		"appliance/migration", "appliance/pair", "appliance/plans", "appliance/protect/protectservice", "appliance/protect/vm/vmservice",
+		"appliance/restore/restoremachine", "appliance/restore/revert", "appliance/seed/seedservice"}
+	for _, dir := range daemonCode {
 		if err := filepath.WalkDir(filepath.Join("../..", dir), check); err != nil {
 			t.Fatal(err)
 		}

@@ -9,17 +9,18 @@
 //
 // Each package below internal may import only packages of a lower layer. A lint reads this list.
 //
-//	1  store    the snapshot index and the store packs
-//	2  group    each group's queue, newest point, pins and locks
-//	3  point    reads recovery points
-//	3  dedup    finds stored blocks that a gateway need not send
-//	3  gc       deletes expired points, and compacts and deduplicates store packs
-//	3  cloud    uploads blocks and manifests to the bucket
-//	3  standby  keeps the standby disks at the newest point
-//	3  journal  keeps each group's commits and wire packs, for points that retention has deleted
-//	4  ingest   stores new points from wire packs or from another replica, assembles earlier ones
-//	            from the journal, and fills gaps
-//	4  scrub    finds and repairs damage
+//	1  internal/store    the snapshot index and the store packs
+//	2  internal/group    each group's queue, newest point, pins and locks
+//	3  internal/point    reads recovery points
+//	3  internal/dedup    finds stored blocks that a gateway need not send
+//	3  internal/gc       deletes expired points, and compacts and deduplicates store packs
+//	3  internal/cloud    uploads blocks and manifests to the bucket
+//	3  internal/standby  keeps the standby disks at the newest point
+//	3  internal/journal  keeps each group's commits and wire packs, for points that retention has
+//	                     deleted
+//	4  internal/ingest   stores new points from wire packs or from another replica, assembles
+//	                     earlier ones from the journal, and fills gaps
+//	4  internal/scrub    finds and repairs damage
 //
 // # Damage
 //

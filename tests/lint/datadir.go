@@ -27,25 +27,30 @@ var directWrites = map[string][]string{
 var systemWrites = []string{"Creat", "Link", "Linkat", "Mkdir", "Mkdirat", "Open", "Openat", "Openat2", "Rename", "Renameat", "Renameat2",
 	"Rmdir", "Symlink", "Symlinkat", "Truncate", "Unlink", "Unlinkat"}
 
-// directWriters lists, by reason, the files and directories that may use directWrites.
+// directWriters lists, by reason, the files and directories that may use directWrites, except for
+// gatewayServices.
 var directWriters = map[string][]string{
 	"implement the file system, or choose the default one": {
 		"intercept/vfs", "intercept/durable", "intercept/mirror", "intercept/options.go", "raftstore/clone/set.go"},
 	"only read or lock": {
 		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go", "replicate/continue.go"},
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
-		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/transfer/vmrestore",
+		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/restore/vmrestore",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
-		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/transfer/seed"},
+		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/seed"},
 	"write only at a provider node": {
-		"appliance/internal/node", "appliance/internal/ops/failbackservice/recycle.go", "appliance/internal/ops/failbackservice/changeddisks.go",
-		"appliance/internal/ops/failover", "appliance/internal/ops/plans", "appliance/recovery/hypervisor/trial.go"},
+		"appliance/internal/node", "appliance/failback/failbackservice/recycle.go", "appliance/failback/failbackservice/changeddisks.go",
+		"appliance/failover", "appliance/plans/planservice", "appliance/machine/hypervisor/trial.go"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {
 		"appliance/machine/attach/attach.go",
 		"admin/contexts", "appliance/transfer/export", "appliance/transfer/filetree", "appliance/lab", "appliance/protect/server", "appliance/setup"},
 }
+
+// gatewayServices run in a gateway, although they lie below a directory of directWriters.
+var gatewayServices = []string{"appliance/failover/serving", "appliance/pair/pairservice", "appliance/protect/vm/vmservice",
+	"appliance/seed/seedservice"}
 
 // within reports whether path is one of the files, or lies below one of the directories, in list.
 func within(path string, list []string) bool {
@@ -60,7 +65,7 @@ func CheckDataWrites(f *File) (bad []string) {
 	}
 
 	for _, list := range directWriters {
-		if within(f.Path, list) {
+		if within(f.Path, list) && !within(f.Path, gatewayServices) {
 			return nil
 		}
 	}

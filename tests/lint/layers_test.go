@@ -9,15 +9,21 @@ import (
 	"testing"
 )
 
-// layeredPackages are the packages whose doc.go lists the layers of the packages below internal.
+// layeredPackages are the packages whose doc.go lists the layers of their components.
 var layeredPackages = []string{"appliance", "raftstore", "raftstore/replica", "cmd/weir"}
 
 var layerRow = regexp.MustCompile(`(?m)^//\t(\d+) +([a-z/]+)  `)
 
-// layers returns the layer of each internal package that its parent's doc.go lists.
-func layers(t *testing.T) map[string]int {
+// component is a package that the doc.go of its parent assigns to a layer.
+type component struct {
+	parent string
+	layer  int
+}
+
+// components returns the listed packages by their directories.
+func components(t *testing.T) map[string]component {
 	t.Helper()
-	layerOf := map[string]int{}
+	listed := map[string]component{}
 	for _, parent := range layeredPackages {
 		doc, err := os.ReadFile(filepath.Join(root, parent, "doc.go"))
 		if err != nil {
@@ -25,39 +31,42 @@ func layers(t *testing.T) map[string]int {
 		}
 
 		for _, row := range layerRow.FindAllStringSubmatch(string(doc), -1) {
-			layerOf[parent+"/internal/"+row[2]], _ = strconv.Atoi(row[1])
+			layer, _ := strconv.Atoi(row[1])
+			listed[parent+"/"+row[2]] = component{parent, layer}
 		}
 	}
 
-	return layerOf
+	return listed
 }
 
-// TestLayers checks the imports of internal packages against the layers in their parents' doc.go.
+// TestLayers checks the imports of components against the layers in their parents' doc.go. Every
+// package below a directory named internal must be a component.
 func TestLayers(t *testing.T) {
-	layerOf, exists := layers(t), map[string]bool{}
+	listed, exists := components(t), map[string]bool{}
 	for _, f := range tree(t) {
 		if f.Go == nil || f.TestCode() {
 			continue
 		}
 
 		exists[f.Dir()] = true
+		importer := listed[f.Dir()]
 
 		for _, pkg := range f.Imports() {
+			imported, isComponent := listed[pkg]
 			parent, _, internal := strings.Cut(pkg, "/internal/")
 			switch {
-			case !internal:
-			case layerOf[pkg] == 0:
+			case internal && !isComponent:
 				t.Errorf("%s imports %s, which %s/doc.go does not list", f.Path, pkg, parent)
-			case f.Dir() == parent:
-			case !under(f.Dir(), parent+"/internal"):
-				t.Errorf("%s may not import %s; only %s may", f.Path, pkg, parent)
-			case layerOf[pkg] >= layerOf[f.Dir()]:
-				t.Errorf("%s in layer %d may not import %s in layer %d", f.Path, layerOf[f.Dir()], pkg, layerOf[pkg])
+			case !isComponent, f.Dir() == imported.parent:
+			case importer.parent != imported.parent:
+				t.Errorf("%s may not import %s; only %s and its components may", f.Path, pkg, imported.parent)
+			case imported.layer >= importer.layer:
+				t.Errorf("%s in layer %d may not import %s in layer %d", f.Path, importer.layer, pkg, imported.layer)
 			}
 		}
 	}
 
-	for pkg := range layerOf {
+	for pkg := range listed {
 		if !exists[pkg] {
 			t.Errorf("%s has a layer in its parent's doc.go, but does not exist", pkg)
 		}

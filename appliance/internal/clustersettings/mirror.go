@@ -16,16 +16,16 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/plans/planservice"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // settings is the content of backup.ClusterFile, which docs/formats/admin.md specifies.
 type settings struct {
-	MinimumDays uint32        `json:"minimum_days,omitempty"`
-	Hosts       []host        `json:"hosts,omitempty"`
-	Plans       []plans.Saved `json:"plans,omitempty"`
+	MinimumDays uint32              `json:"minimum_days,omitempty"`
+	Hosts       []host              `json:"hosts,omitempty"`
+	Plans       []planservice.Saved `json:"plans,omitempty"`
 
 	Retention        *api.Retention `json:"default_retention,omitempty"`
 	StandbyDirectory string         `json:"standby_directory,omitempty"`
@@ -44,7 +44,7 @@ type host struct {
 type Mirror struct {
 	Proc     *daemon.Process
 	Cluster  *cluster.Client
-	Plans    *plans.Service
+	Plans    *planservice.Service
 	Policies *points.Policies
 
 	mu sync.Mutex

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/failback/restoregroup"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/internal/ops/restoregroup"
-	"github.com/weirstor/weir/appliance/internal/protection"
+	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/protect/protectservice"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
@@ -115,7 +115,7 @@ func lastCommit(ctx context.Context, g *group.Group) error {
 	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil {
 		return err
 	}
-	if err := protection.SealIfEmpty(g); err != nil {
+	if err := protectservice.SealIfEmpty(g); err != nil {
 		return err
 	}
 	if g.CheckReplicating() != nil || g.Purged() || len(g.Record.Get().Volumes) == 0 {

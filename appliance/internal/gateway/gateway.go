@@ -9,15 +9,15 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/failback/restoregroup"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/group/settings"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/appliance/internal/ops/move"
-	"github.com/weirstor/weir/appliance/internal/ops/restoregroup"
-	"github.com/weirstor/weir/appliance/internal/protection"
+	"github.com/weirstor/weir/appliance/internal/volumes/move"
+	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/protect/protectservice"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -117,7 +117,7 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
 	daemon.InParallel(len(entries), func(i int) {
 		entry := entries[i]
-		if errs[i] = entry.Home.FinishRebase(protection.CarryOver); errs[i] != nil {
+		if errs[i] = entry.Home.FinishRebase(protectservice.CarryOver); errs[i] != nil {
 			return
 		}
 
@@ -142,14 +142,14 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 			for _, unfinished := range gw.watched {
 				g.Gate.WatchAndShow(func() []gate.Op { return unfinished(g) })
 			}
-			errs[i] = protection.Resume(g)
+			errs[i] = protectservice.Resume(g)
 		}
 
 		if errs[i] == nil && g.Path.NeedsRounds() {
 			errs[i] = errProtectionLost(g)
 		}
 		if errs[i] == nil {
-			errs[i] = g.Start(ctx, migration.Resume, restoregroup.ResumeFailback, protection.Watch, group.AnswerHandovers)
+			errs[i] = g.Start(ctx, migration.Resume, restoregroup.ResumeFailback, protectservice.Watch, group.AnswerHandovers)
 		}
 
 		entries[i].Home.EndOpening()

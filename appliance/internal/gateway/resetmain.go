@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/migration"
 )
 
 // Every gateway has a group main. Deleting it therefore replaces it by a new, empty group.

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group/disks"
 	"github.com/weirstor/weir/appliance/internal/group/settings"
-	"github.com/weirstor/weir/appliance/internal/ops/revert/reverter"
+	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"

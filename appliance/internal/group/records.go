@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/failover/serveorder"
 	"github.com/weirstor/weir/appliance/internal/group/disks"
 	"github.com/weirstor/weir/appliance/internal/group/settings"
-	"github.com/weirstor/weir/appliance/recovery/serveorder"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"

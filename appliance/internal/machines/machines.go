@@ -43,7 +43,7 @@ type Service struct {
 	suspect   atomic.Pointer[map[string]suspectAt] // by group; filled only at a node
 }
 
-// Protections is the part of protection.Service that this package uses.
+// Protections is the part of protectservice.Service that this package uses.
 type Protections interface {
 	Protection(name string) (api.Protection, error)
 	Identities() map[string]string

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/transfer/seed"
+	"github.com/weirstor/weir/appliance/seed"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/writeback"
 	"github.com/weirstor/weir/target/backoff"

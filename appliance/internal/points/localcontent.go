@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
-	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )

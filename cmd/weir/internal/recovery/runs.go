@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/pointtime"
-	"github.com/weirstor/weir/appliance/recovery/runreport"
+	"github.com/weirstor/weir/appliance/plans/runreport"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"

@@ -1,4 +1,0 @@
-// Package seeds offers carried disk images through the API. At a provider node they shorten first
-// copies, and at a gateway they shorten restores and failbacks. Package appliance/transfer/seed
-// does the work.
-package seeds
