@@ -29,7 +29,7 @@ FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
 IMAGE         ?= build/image
 
 # The version and timestamp of images and packages.
-VERSION       ?= 0.8.0
+VERSION       ?= 0.9.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help

@@ -11,7 +11,7 @@ import (
 
 // release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the
 // Makefile name the same one.
-const release = "0.8.0"
+const release = "0.9.0"
 
 // OldestRelease is the oldest release that can open the data of this build, as long as its cluster
 // has not used the journal.
@@ -28,7 +28,7 @@ func OldestReleaseBelow(dir string) string {
 const archiveCommit = "$Format:%H$"
 
 // Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the
-// tree had uncommitted changes: for example "0.8.0-1a2b3c4d+".
+// tree had uncommitted changes: for example "0.9.0-1a2b3c4d+".
 func Version() string { return thisBuild().version() }
 
 // Commit returns the hash of the commit that this program was built from, or "" if it is not known.
