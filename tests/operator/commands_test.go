@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +46,7 @@ type command struct {
 
 func (c command) verb() string {
 	words := strings.Fields(c.line)
-	if words[0] == "failover" {
+	if words[0] == "failover" || words[0] == "restore" {
 		return words[0]
 	}
 	if words[1] == "schedule" {
@@ -216,7 +217,7 @@ func forgetHosts(at, name string) command {
 }
 
 func revert(at, group string, in api.RevertRequest) command {
-	line := fmt.Sprintf("volume revert %s/%s@%s", group, cmp.Or(in.Volume, "VOLUME"), in.Point) + option(in.Volume == "", "--all-volumes") +
+	line := "restore " + path.Join(group, in.Volume) + " --at " + in.Point +
 		option(in.Yes, "--yes") + option(in.DiscardUnsent, "--discard-unsent")
 	return command{
 		at:        at,
@@ -249,7 +250,7 @@ func revert(at, group string, in api.RevertRequest) command {
 func revertByTime(at, group string, in api.RevertRequest) command {
 	name := in.Point
 	c := revert(at, group, in)
-	c.line = strings.Replace(c.line, "@"+name, "@TIME-OF-"+name, 1)
+	c.line = strings.Replace(c.line, "--at "+name, "--at TIME-OF-"+name, 1)
 	c.snapshot = name
 
 	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {

@@ -105,7 +105,7 @@ func TestLinuxKeepsItsNBDVolume(t *testing.T) {
 	h.await("[ ! -e /sys/block/nbd0/pid ]")
 	h.run("[ ! -s /etc/fstab ]", `[ -z "$(ls /etc/weir)" ]`)
 	weir(t, ctx, d, "snapshot", "create", "web-1@detached")
-	weir(t, ctx, d, "volume", "revert", "web-1@detached", "--yes") // the gateway remembers no host
+	weir(t, ctx, d, "restore", "web-1", "--at", "detached", "--yes") // the gateway remembers no host
 
 	h.run(slices.Concat(steps.Lines, steps.Mount)...)
 	must(d.Kill())

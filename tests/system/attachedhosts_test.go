@@ -63,7 +63,7 @@ func TestRevertWaitsForDisconnectedHost(t *testing.T) {
 			}
 
 			d = restarted(t, ctx, d)
-			out, err := exec.CommandContext(ctx, weirBinary, "volume", "revert", "web@good", "--yes", "--data", d.Data).CombinedOutput()
+			out, err := exec.CommandContext(ctx, weirBinary, "restore", "web", "--at", "good", "--yes", "--data", d.Data).CombinedOutput()
 			if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
 				t.Fatalf("the revert under a disconnected host: %v\n%s", err, out)
 			}
@@ -79,7 +79,7 @@ func TestRevertWaitsForDisconnectedHost(t *testing.T) {
 				killQEMU(qemu)
 			}
 
-			weir(t, ctx, d, "volume", "revert", "web@good")
+			weir(t, ctx, d, "restore", "web", "--at", "good", "--yes")
 			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 1)
 		}
 	}
@@ -99,7 +99,7 @@ func TestRevertAfterScripts(t *testing.T) {
 
 	revert := func() {
 		t.Helper()
-		weir(t, ctx, d, "volume", "revert", "web@good", "--yes")
+		weir(t, ctx, d, "restore", "web", "--at", "good", "--yes")
 		qemuBlock(t, ctx, "read", nbdURI(d, "web"), 0, 1)
 	}
 
@@ -116,7 +116,7 @@ func TestRevertAfterScripts(t *testing.T) {
 	revert()
 
 	script("h.pwrite(bytes(512), 0)")
-	out, err := exec.CommandContext(ctx, weirBinary, "volume", "revert", "web@good", "--yes", "--data", d.Data).CombinedOutput()
+	out, err := exec.CommandContext(ctx, weirBinary, "restore", "web", "--at", "good", "--yes", "--data", d.Data).CombinedOutput()
 	if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
 		t.Errorf("the revert after a writer without a logout: %v\n%s", err, out)
 	}
@@ -141,12 +141,12 @@ func TestPairRemembersAttachedHosts(t *testing.T) {
 	secondary.await(api.PairPrimary, api.PairAlone)
 	r.readVolume()
 
-	if out, err := secondary.try("volume", "revert", "v@good"); !strings.Contains(fmt.Sprint(out, err), "weir session forget v") {
+	if out, err := secondary.try("restore", "v", "--at", "good", "--yes"); !strings.Contains(fmt.Sprint(out, err), "weir session forget v") {
 		t.Fatalf("the revert after a takeover: %v\n%s", err, out)
 	}
 
 	secondary.weir("session", "forget", "v")
-	secondary.weir("volume", "revert", "v@good")
+	secondary.weir("restore", "v", "--at", "good", "--yes")
 }
 
 // A cutover under an attached host asks at a terminal, and warns a script.

@@ -222,7 +222,7 @@ func TestWriteToADamagedBase(t *testing.T) {
 	write(t, d, marker[:512], 1<<20)
 	copy(content, marker[:512])
 	weir(t, ctx, d, "snapshot", "create", "v@now")
-	weir(t, ctx, d, "volume", "revert", "v@now", "--yes")
+	weir(t, ctx, d, "restore", "v", "--at", "now", "--yes")
 	waitDisks(t, ctx, d, "v")
 	reads(t, d, content, 1<<20)
 	sameAsVolume(t, d, "v", disk)

@@ -61,7 +61,7 @@ func TestFetchIsCompressed(t *testing.T) {
 			for _, flag := range []string{"--discard-unsent=false", "--discard-unsent"} {
 				write(t, s.gateway, make([]byte, size), 0)
 				weir(t, ctx, s.gateway, "wait", "v")
-				measure(s.gateway, "volume", "revert", "v@good", "--yes", flag)
+				measure(s.gateway, "restore", "v", "--at", "good", "--yes", flag)
 			}
 
 			if err := s.gateway.Kill(); err != nil {

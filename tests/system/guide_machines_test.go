@@ -104,7 +104,7 @@ func TestGuideMachines(t *testing.T) {
 	weir(t, ctx, s.gateway, "snapshot", "create", "web@second")
 	wantCPUs(t, ctx, s.provider, 5)
 
-	weir(t, ctx, s.gateway, "volume", "revert", "web@first")
+	weir(t, ctx, s.gateway, "restore", "web", "--at", "first", "--yes")
 	waitDisks(t, ctx, s.gateway, "web")
 	wantCPUs(t, ctx, s.gateway, 2)
 

@@ -32,7 +32,7 @@ func TestGuideMinimumRetention(t *testing.T) {
 	r.Aside("p1$ weir cluster retention 3", 5, "…", "weir cluster retention 3 --shorten")
 
 	s.write(2)
-	s.weir("volume", "revert", "web@first", "--all-volumes", "--yes")
+	s.weir("restore", "main", "--at", "first", "--yes")
 	s.write(3)
 	s.weir("snapshot", "create", "web@good")
 	good := fmt.Sprint(s.points()[0].Point.End)

@@ -102,7 +102,7 @@ func TestGuideFailover(t *testing.T) {
 
 	s.back.Run("group restore")
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 2)
-	weir(t, ctx, s.gw2, "volume", "revert", "web@good") // the page's advice for a newest point that is bad
+	weir(t, ctx, s.gw2, "restore", "web", "--at", "good", "--yes") // the page's advice for a newest point that is bad
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 0)
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 1, 2)
 	s.comesBack(t, ctx)

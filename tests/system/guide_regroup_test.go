@@ -29,7 +29,7 @@ func TestGuideRegroup(t *testing.T) {
 	weir(t, ctx, d, "snapshot", "create", "web@noon")
 	page.Run("volume move")
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 2)
-	page.Aside("gw$ weir volume revert web@noon --dry-run", 0, "would revert to point noon of …", "…")
+	page.Aside("gw$ weir restore web --at noon --dry-run", 0, "would revert to point noon of …", "…")
 
 	page.Run("create --group")
 	page.Aside("gw$ weir snapshot list --group shop close", 0, "GROUP …", "billing close …", "shop close …")
@@ -39,7 +39,7 @@ func TestGuideRegroup(t *testing.T) {
 
 	weir(t, ctx, d, "snapshot", "create", "till@noon")
 	declined(t, ctx, d, 5, "snapshot", "list", "--group", "main,shop", "noon")
-	weir(t, ctx, d, "volume", "revert", "main/web@noon")
+	weir(t, ctx, d, "restore", "main/web", "--at", "noon", "--yes")
 	qemuBlock(t, ctx, "read", nbdURI(d, "web"), 0, 1)
 	page.Aside("gw$ weir snapshot export --group shop,billing close /srv/audit", 0,
 		"…", "/srv/audit/ledger.raw", "/srv/audit/till.raw", "/srv/audit/web.raw")

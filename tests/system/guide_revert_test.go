@@ -44,7 +44,6 @@ func TestGuideRevert(t *testing.T) {
 	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 7)
 	waitDisks(t, ctx, d, "web")
 
-	page.Replace("@14:00", "@"+good.Format(time.DateTime))
 	page.Replace("--at 14:00", "--at "+good.Format(time.RFC3339Nano))
 	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
 	page.Aside("gw$ weir snapshot ls web@4711 /project", 0, "…", "… plan.txt")
@@ -55,7 +54,7 @@ func TestGuideRevert(t *testing.T) {
 	}
 
 	host := dialNBD(t, d, "web")
-	page.Aside("gw$ weir volume revert web@14:00", 5,
+	page.Aside("gw$ weir restore web --at 14:00 --yes", 5,
 		"weir: conflict: volume web is attached by … (session 3)",
 		"unmount and detach it there, or shut that host down",
 		"to see the commands that detach it, run at this gateway:",
@@ -69,11 +68,11 @@ func TestGuideRevert(t *testing.T) {
 
 	// The command's startup time is unknown, so revert to a time after which nothing has changed.
 	time.Sleep(time.Second)
-	page.Aside(`gw$ weir volume revert "web@1 second ago" --all-volumes`, 0, "reverted to point 1 of …", "web: 0 B written", "db: 0 B written", "…")
+	page.Aside(`gw$ weir restore main --at "1 second ago" --yes`, 0, "reverted to point 1 of …", "web: 0 B written", "db: 0 B written", "…")
 	shows("good.img", 7)
 
 	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 8)
-	page.Aside("gw$ weir volume revert web@"+before+" --all-volumes", 0, "reverted to point "+before+" of …", "…")
+	page.Aside("gw$ weir restore main --yes --at "+before, 0, "reverted to point "+before+" of …", "…")
 	shows("bad.img", 7)
 
 	weir(t, ctx, d, "volume", "delete", "db", "--yes")

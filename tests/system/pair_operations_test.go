@@ -117,7 +117,7 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 				t.Fatalf("the volume is partly reverted, or a finished revert is lost")
 			}
 			t.Log("the revert had not begun to write")
-			r.onPrimary("volume", "revert", "v@good")
+			r.onPrimary("restore", "v", "--at", "good", "--yes")
 		}
 
 		if !bytes.Equal(r.readVolume(), good) {

@@ -285,8 +285,14 @@ func TestRoundsUnderFaults(t *testing.T) {
 
 	s.refused("copy of a protected machine", "volume", "resize", "web-a", "4M")
 	s.refused("copy of a protected machine", "volume", "create", "extra", "4M", "--group", "web")
-	s.refused("copy of a protected machine", "volume", "revert", "web-a@before", "--yes")
 	s.refused("weir protect stop web", "group", "delete", "web", "--yes")
+
+	// Only the REST API can ask to revert the copy, because weir restore restores the machine.
+	_, err := s.gw.Client.Revert(ctx, "web", api.RevertRequest{Volume: "web-a", Point: "before", Yes: true}, nil)
+	if err == nil || !strings.Contains(err.Error(), "copy of a protected machine") {
+		t.Errorf("the revert of the copy: %v, want a refusal", err)
+	}
+
 	checkDiskChanges(s, m)
 
 	m.inRound(t, ctx, func() error {

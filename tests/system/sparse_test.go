@@ -98,6 +98,6 @@ func TestRestoreOfASparseVolume(t *testing.T) {
 
 	weir(t, ctx, first, "snapshot", "create", "v@whole")
 	weir(t, ctx, first, "volume", "delete", "v", "--drop-sessions", "--yes")
-	weir(t, ctx, first, "volume", "revert", "v@whole", "--yes")
+	weir(t, ctx, first, "restore", "main/v", "--at", "whole", "--yes")
 	whole(first)
 }

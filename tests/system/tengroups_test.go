@@ -307,8 +307,8 @@ func (f *fleet) moment(a, b string) *act {
 
 func (f *fleet) revert(group string) *act {
 	volumes := f.volumesOf(group)
-	point := fmt.Sprintf("%s@round-%d", volumeName(volumes[0]), f.round)
-	f.weir("snapshot", "create", point)
+	point := fmt.Sprint("round-", f.round)
+	f.weir("snapshot", "create", volumeName(volumes[0])+"@"+point)
 	then := f.read("", volumes)
 
 	for _, v := range volumes {
@@ -326,7 +326,7 @@ func (f *fleet) revert(group string) *act {
 	}
 
 	return &act{
-		args: []string{"volume", "revert", point, "--all-volumes"},
+		args: []string{"restore", group, "--at", point, "--yes"},
 		after: func(succeeded bool) {
 			if now := f.read("", volumes); !maps.Equal(now, then) && (succeeded || !maps.Equal(now, later)) {
 				f.t.Fatalf("group %s is neither reverted to %s nor as it was", group, point)
