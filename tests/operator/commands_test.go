@@ -22,7 +22,7 @@ import (
 // it can be replayed on new daemons.
 type command struct {
 	at   string // the daemon
-	line string // what an operator would type after weir; paths are relative to the world's directory
+	line string // what an operator would type after weir, or a REST call in parentheses; paths are relative to the world's directory
 	run  func(ctx context.Context, w *world, d *client.Client) (promise, error)
 
 	mayWait       bool // it may wait for an operator
@@ -580,42 +580,6 @@ func cutover(at, group string) command {
 					}
 				}
 
-				return nil
-			}, err
-		},
-	}
-}
-
-// failback brings a group back from the gateway from, or as from a lost gateway if that is empty.
-func failback(at, group, from string) command {
-	line := "migrate failback " + group + option(from != "", "--from "+from) + option(from == "", "--lost")
-	return command{
-		at:       at,
-		line:     line,
-		replaces: group,
-		decides:  true,
-		mayWait:  true,
-		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
-			opt := workflow.FailbackOptions{Lost: from == ""}
-			if from != "" {
-				opt.Source = w.api(from)
-			}
-
-			fb, err := workflow.StartFailback(ctx, d, group, opt)
-			if err != nil {
-				return nil, err
-			}
-
-			out, err := fb.Wait(ctx, func(workflow.Stage) {})
-			return func(_ *model, after *state) error {
-				for _, v := range after.volumes {
-					if out.Downtime == 0 || v.gateway != from || v.GroupID != out.Group.ID {
-						continue
-					}
-					if back := after.volumes[at+"/"+v.Name]; back == nil || !slices.Equal(back.content, v.content) {
-						return fmt.Errorf("%s has come back as %+v, want the content %v", v.Name, back, v.content)
-					}
-				}
 				return nil
 			}, err
 		},

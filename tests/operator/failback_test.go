@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -103,6 +104,102 @@ func failBackFromLost(at target) command {
 	return c
 }
 
+// failBackGroup starts the failback of one group through the REST API, and has the gateway from
+// hand the group over. If from is empty, it declares the serving gateway lost instead, which this
+// route accepts even while that gateway runs.
+func failBackGroup(at, group, from string) command {
+	c := command{
+		at:       at,
+		line:     "(REST startFailback " + group + option(from != "", "with a handover at "+from) + option(from == "", "lost") + ")",
+		replaces: group,
+		decides:  true,
+		mayWait:  true,
+	}
+
+	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
+		before, err := d.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		failback, err := workflow.JoinFailback(d, before, group)
+		if err != nil {
+			return nil, err
+		}
+
+		started, err := d.StartFailback(ctx, group, api.FailbackStart{Lost: from == ""})
+		if err != nil {
+			return nil, err
+		}
+
+		// From here on, an error is no refusal, because the failback has begun.
+		var handedOver bool
+		if from != "" {
+			handedOver, err = handOverWhenCaughtUp(ctx, w.api(from), d, group)
+			if err != nil {
+				return nil, errors.New(err.Error())
+			}
+		}
+
+		if _, err := failback.Wait(ctx, func(workflow.Stage) {}); err != nil {
+			return nil, err
+		}
+
+		return func(_ *model, after *state) error {
+			for _, v := range after.volumes {
+				if !handedOver || v.gateway != from || v.GroupID != started.Group {
+					continue
+				}
+				if back := after.volumes[at+"/"+v.Name]; back == nil || !slices.Equal(back.content, v.content) {
+					return fmt.Errorf("%s has come back as %+v, want the content %v", v.Name, back, v.content)
+				}
+			}
+			return nil
+		}, nil
+	}
+
+	return c
+}
+
+// handOverWhenCaughtUp waits for the first round of a group's failback at home, and then hands the
+// group over at away. It reports false if the failback has ended without that.
+func handOverWhenCaughtUp(ctx context.Context, away, home *client.Client, group string) (bool, error) {
+	for {
+		state, err := home.Failback(ctx, group)
+		switch {
+		case errors.Is(err, api.ErrNotFound), errors.Is(err, api.ErrUnavailable):
+			return false, nil // the gateway has taken the group, or is reopening it
+		case err != nil:
+			return false, err
+		case state.State == api.FailbackFailed:
+			return false, nil
+		case state.State == api.FailbackFollowing && state.Error == "":
+			return true, handOver(ctx, away, state.Group)
+		}
+
+		if err := backoff.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return false, err
+		}
+	}
+}
+
+// handOver releases a group to other gateways. It completes a handover that an earlier command has
+// started.
+func handOver(ctx context.Context, d *client.Client, group string) error {
+	m, err := d.Migration(ctx, group)
+	if err != nil && !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+
+	if !m.Handover || m.State == "done" || m.State == "aborted" {
+		if _, err := d.StartMigration(ctx, group, api.MigrationStart{Handover: true}); err != nil {
+			return err
+		}
+	}
+
+	return errorOf(d.Cutover(ctx, group, quiet))
+}
+
 // cancelFailbacks returns an error until all failbacks have ended. It cancels those whose commands
 // were refused or interrupted.
 func (w *world) cancelFailbacks(ctx context.Context) error {
@@ -117,7 +214,7 @@ func (w *world) cancelFailbacks(ctx context.Context) error {
 }
 
 // Random sequences rarely get this far. A group is handed over, a failback is canceled and undone
-// by an overwrite, and another one ends.
+// by an overwrite, another one ends, and a third one returns the group through the REST API.
 //
 //weir:full-only
 func TestOperatorFailsBack(t *testing.T) {
@@ -133,6 +230,7 @@ func TestOperatorFailsBack(t *testing.T) {
 			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
 			grantGroup(home+"/mail", other), createGroup(other, "mail"),
 			away, failBackTo(at, at.ID, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, at.ID, false),
+			away, failBackGroup(home, "mail", other),
 		}
 	}
 

@@ -175,17 +175,20 @@ func TestLostFailbackReportsClosedVolumes(t *testing.T) {
 	s.weir(s.gw1, s.printed(out, "access clear"))
 }
 
-// The older command names the lost gateway too, and its advice works.
+// A failback that the REST API has started for one group names the lost gateway too, and its
+// advice works.
 //
 //weir:extra
-func TestMigrateFailbackNamesTheLostGateway(t *testing.T) {
+func TestGroupFailbackNamesTheLostGateway(t *testing.T) {
 	s := servedAway(t)
 	s.gw1 = s.start(s.gw1.Spec)
 	s.shows(s.gw1, "status", "read-only")
-	s.weir(s.gw1, "migrate failback --background")
+	_, err := s.gw1.Client.StartFailback(t.Context(), api.DefaultGroup, api.FailbackStart{})
+	s.must(err)
+
 	s.must(s.gw2.Stop())
 	s.shows(s.gw1, "status", "its failback waits: gateway gw2 is down")
-	s.weir(s.gw1, s.printed(s.weir(s.gw1, "migrate failback --status"), "--lost")+" --yes")
+	s.weir(s.gw1, s.printed(s.weir(s.gw1, "failback ds --status"), "--lost")+" --yes")
 	s.holds(s.uri(s.gw1, "ds"), 2)
 }
 

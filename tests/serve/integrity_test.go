@@ -332,7 +332,7 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 
 	// The standby gateway is lost before its first commit, so the newest point still has a part of
 	// the volume.
-	t.Run("restore and migrate failback", func(t *testing.T) {
+	t.Run("restore and failback from a lost gateway", func(t *testing.T) {
 		s := newSites(t)
 		content := s.beginFirstSync(adopt)
 		s.loseHome()
@@ -341,7 +341,7 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 		s.must(s.gw2.Stop())
 		s.gw1 = s.start(s.gw1.Spec)
 		s.shows(s.gw1, "status", "read-only")
-		s.weir(s.gw1, "migrate failback --lost")
+		s.weir(s.gw1, "failback ds --lost --yes")
 		s.holds(s.uri(s.gw1, "ds"), 1)
 		s.finishesFirstSync(content)
 	})

@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,12 +11,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFailbackFollows fails a volume back with one command while its current gateway receives
+// TestFailbackFollows fails a volume back through the REST API while its current gateway receives
 // continuous writes. Old local content is reused if its hash matches, parts changed outside Weir
 // are detected and fetched, and little else is transferred. A kill -9 during the failback does no
 // harm, and every write that the other gateway acknowledged arrives.
@@ -33,7 +33,10 @@ func TestFailbackFollows(t *testing.T) {
 		write(t, first, content[off:off+4<<20], int64(at+off))
 	}
 
-	declined(t, ctx, first, 5, "migrate", "failback") // it holds the group itself
+	if _, err := first.Client.StartFailback(ctx, api.DefaultGroup, api.FailbackStart{}); !errors.Is(err, api.ErrConflict) {
+		t.Fatalf("a failback at the gateway that has the group: %v, want a conflict", err)
+	}
+
 	weir(t, ctx, first, "wait", "v")
 	weir(t, ctx, first, "migrate", "start", "--handover")
 	weir(t, ctx, first, "migrate", "cutover")
@@ -46,7 +49,7 @@ func TestFailbackFollows(t *testing.T) {
 	weir(t, ctx, second, "wait", "v")
 
 	before := travelled(t, ctx, first)
-	weir(t, ctx, first, "migrate", "failback", "--background")
+	startGroupFailback(t, ctx, first)
 	f := failbackAfter(t, ctx, first, 1)
 	cost := travelled(t, ctx, first) - before
 	t.Logf("the first round: %+v; %.0f bytes on the wire for %d that differed", f, cost, scribble+len(change))
@@ -73,19 +76,9 @@ func TestFailbackFollows(t *testing.T) {
 	w.goesOn(t, ctx)
 
 	hook(t, first, "returned", "touch "+filepath.Join(first.Data, "is-back"))
-	var done struct {
-		Failback api.Failback
-		Group    api.Group
-		Downtime float64 `json:"downtime_seconds"`
-	}
-
-	out := weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin, "--json")
-	if err := json.Unmarshal([]byte(out), &done); err != nil {
-		t.Fatal(err)
-	}
-
+	last, downtime := handBack(t, ctx, second, first)
 	acked := w.end(t)
-	t.Logf("%d writes were acknowledged; %.2f s from the beginning of the handover; last seen %+v", acked, done.Downtime, done.Failback)
+	t.Logf("%d writes were acknowledged; %s from the beginning of the handover; last seen %+v", acked, downtime, last)
 	holdsWrites(t, first, acked)
 
 	for off := 0; off < len(content); off += 4 << 20 {
@@ -102,10 +95,13 @@ func TestFailbackFollows(t *testing.T) {
 		return err
 	})
 
-	declined(t, ctx, first, 4, "migrate", "failback", "--status")
+	if f, err := first.Client.Failback(ctx, api.DefaultGroup); !errors.Is(err, api.ErrNotFound) {
+		t.Errorf("the failback has not ended: %+v, %v", f, err)
+	}
 }
 
-// TestFailbackIsStopped cancels a failback, then fails back from a gateway that no longer runs.
+// TestFailbackIsStopped cancels a failback that the REST API has started, and then fails back from
+// a gateway that no longer runs.
 //
 //weir:extra
 func TestFailbackIsStopped(t *testing.T) {
@@ -120,9 +116,9 @@ func TestFailbackIsStopped(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	write(t, second, pattern(2, 1<<20), 0)
 	weir(t, ctx, second, "wait", "v")
-	weir(t, ctx, first, "migrate", "failback", "--background")
+	startGroupFailback(t, ctx, first)
 	failbackAfter(t, ctx, first, 1)
-	weir(t, ctx, first, "migrate", "failback", "--stop")
+	weir(t, ctx, first, "failback", "v", "--cancel")
 
 	if _, err := os.Stat(filepath.Join(first.Data, "groups", "main.restoring")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("what was filled is left: %v", err)
@@ -137,7 +133,8 @@ func TestFailbackIsStopped(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	weir(t, ctx, first, "migrate", "failback", "--lost")
+	awaitSuccess(t, first, "failback", "v", "--lost", "--dry-run") // refused until the gateway counts as lost
+	weir(t, ctx, first, "failback", "v", "--lost", "--yes")
 	reads(t, first, pattern(3, 1<<20), 0)
 	write(t, first, pattern(4, 1<<20), 0)
 }
@@ -181,16 +178,51 @@ func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int6
 	return 300<<10 + 4096
 }
 
+// startGroupFailback starts the failback of the group main through the REST API. The gateway then
+// keeps itself up to date, and takes the group when it is handed over.
+func startGroupFailback(t *testing.T, ctx context.Context, d *harness.Daemon) {
+	t.Helper()
+	if _, err := d.Client.StartFailback(ctx, api.DefaultGroup, api.FailbackStart{}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// handBack completes a failback that startGroupFailback has started. Unlike weir failback, the
+// handover does not wait for the hosts at away to detach. It returns the last state of the failback,
+// and the time from the start of the handover until home replicates the group.
+func handBack(t *testing.T, ctx context.Context, away, home *harness.Daemon) (api.Failback, time.Duration) {
+	t.Helper()
+	before, err := home.Client.Status(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	failback, err := workflow.JoinFailback(home.Client, before, api.DefaultGroup)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	last := failbackAfter(t, ctx, home, 1)
+	began := time.Now()
+	weir(t, ctx, away, "migrate", "start", "--handover")
+	weir(t, ctx, away, "migrate", "cutover")
+	if _, err := failback.Wait(ctx, func(workflow.Stage) {}); err != nil {
+		t.Fatal(err)
+	}
+
+	return last, time.Since(began)
+}
+
 // failbackAfter waits until a gateway's failback has completed the given number of rounds, and
 // returns its status.
 func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds int) (f api.Failback) {
 	t.Helper()
-	testenv.Eventually(t, fmt.Sprintf("%d rounds of the failback", rounds), func() error {
-		var out struct{ Failback api.Failback }
-		if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "failback", "--status", "--json")), &out); err != nil {
+	testenv.Eventually(t, fmt.Sprintf("%d rounds of the failback", rounds), func() (err error) {
+		f, err = d.Client.Failback(ctx, api.DefaultGroup)
+		if err != nil {
 			return err
 		}
-		if f = out.Failback; f.Rounds < rounds || f.State != api.FailbackFollowing {
+		if f.Rounds < rounds || f.State != api.FailbackFollowing {
 			return fmt.Errorf("it is %+v", f)
 		}
 		return nil

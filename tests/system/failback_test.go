@@ -78,7 +78,8 @@ func TestFailback(t *testing.T) {
 
 	refusesWrites(t, second)
 	rot(t, first, 30<<20)
-	weir(t, ctx, first, "migrate", "failback")
+	weir(t, ctx, s.provider, "failback", "v")
+	weir(t, ctx, first, "failback", "v", "--yes")
 	told := logged(t, s, "gw1", "was filled from point")
 	t.Logf("handed over in %.2f s; %s", m.Downtime, told)
 

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWrongHolder asks to fail back from a gateway that has a different group. That gateway's hosts
-// must not be disturbed.
+// TestWrongHolder asks to fail back another gateway's group, which has the same name and a volume
+// of the same name. That gateway's hosts must not be disturbed, and the right group must return.
 //
 //weir:extra
 func TestWrongHolder(t *testing.T) {
@@ -29,11 +29,16 @@ func TestWrongHolder(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	write(t, third, pattern(3, 1<<20), 0)
 	weir(t, ctx, third, "wait", "v")
-	declined(t, ctx, first, 5, "migrate", "failback", "--from", third.Addresses.Admin)
+
+	declined(t, ctx, s.provider, 5, "failback", "gw3/main")
 	write(t, third, pattern(4, 1<<20), 0)
 	declined(t, ctx, third, 4, "migrate", "status") // no migration was started there
-	weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin)
+
+	weir(t, ctx, s.provider, "failback", "gw2/main")
+	weir(t, ctx, first, "failback", "gw2/main", "--yes")
 	reads(t, first, pattern(1, 1<<20), 0)
+	reads(t, third, pattern(4, 1<<20), 0)
+	write(t, third, pattern(5, 1<<20), 0)
 }
 
 // TestHandoverRepeated simulates a gateway that died before recording the end of a handover.

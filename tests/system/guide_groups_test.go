@@ -40,7 +40,8 @@ func TestGuideGroups(t *testing.T) {
 
 	weir(t, ctx, second, "migrate", "start", "mail", "--handover")
 	weir(t, ctx, second, "migrate", "cutover", "--group", "mail")
-	weir(t, ctx, first, "migrate", "failback", "mail")
+	weir(t, ctx, s.provider, "failback", "mail")
+	weir(t, ctx, first, "failback", "mail", "--yes")
 	qemuBlock(t, ctx, "read", nbdURI(first, "box"), 0, 8)
 
 	for _, err := range []error{here.WriteAt(pattern(1, 4096), 0, true), there.WriteAt(pattern(2, 4096), 0, true), here.Close(), there.Close()} {

@@ -122,16 +122,8 @@ func TestPostgresReturns(t *testing.T) {
 	})
 
 	weir(t, ctx, first, "session", "forget", "v") // it did not log out
-	var done struct {
-		Failback api.Failback
-		Downtime float64 `json:"downtime_seconds"`
-	}
-
-	back := weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin, "--json")
-	if err := json.Unmarshal([]byte(back), &done); err != nil {
-		t.Fatal(err)
-	}
-
+	startGroupFailback(t, ctx, first)
+	last, downtime := handBack(t, ctx, second, first)
 	stage("it is back")
 	out, err := image.Run(ctx, guest.Config{
 		Output: &progressLog{t: t, source: "guest"},
@@ -149,8 +141,8 @@ func TestPostgresReturns(t *testing.T) {
 		t.Errorf("it holds %d transactions, %d were told", rows, told)
 	}
 
-	t.Logf("%d transactions told here and %d there, %d are there, %d of pgbench; %d KiB were fetched; %.2f s from the beginning of the handover",
-		here.rows.Load(), there.rows.Load(), rows, moved, done.Failback.Fetched>>10, done.Downtime)
+	t.Logf("%d transactions told here and %d there, %d are there, %d of pgbench; %d KiB were fetched; %s from the beginning of the handover",
+		here.rows.Load(), there.rows.Load(), rows, moved, last.Fetched>>10, downtime)
 }
 
 // postgresGuest returns the guest image in which the PostgreSQL system runs.
