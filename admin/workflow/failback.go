@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Returner is the gateway that a group returns to.
@@ -177,12 +178,8 @@ func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
 	case api.FailbackFailed:
 		return false, fmt.Errorf("%w: %s", api.ErrConflict, f.Error)
 	case api.FailbackFilling, api.FailbackReturning:
-		fb.report(Stage{Progress: &api.Progress{
-			What:  "comparing with point " + fmt.Sprint(f.Head.End),
-			Done:  f.Done,
-			Total: f.Total,
-			Unit:  "bytes",
-		}})
+		progress := FailbackProgress(f)
+		fb.report(Stage{Progress: &progress})
 	case api.FailbackFollowing:
 		return false, fb.handleFollowing(ctx, f)
 	}
@@ -203,10 +200,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 		return api.Advise(fmt.Errorf("%w: gateway %s has taken the group that %s handed over", api.ErrConflict, f.Holder, fb.handoverFrom),
 			"this gateway now replicates from it; repeat the command with the address of %s", f.Holder)
 	case fb.source == nil:
-		fb.reportText(api.Steps(
-			api.Step(fmt.Sprintf("up to date with gateway %s; when the machine may stop, run on %[1]s", f.Holder),
-				"weir migrate start"+api.GroupArgument(fb.before.group)+" --handover"),
-			api.Step("then run", "weir migrate cutover"+api.GroupArgument(fb.before.group))))
+		fb.reportText(HandoverSteps(f))
 	case fb.handoverBegan.IsZero() && f.Rounds > 0:
 		fb.reportText("gateway " + f.Holder + " hands the group over")
 		fb.handoverBegan, fb.handoverFrom = time.Now(), f.Holder
@@ -217,6 +211,24 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 	}
 
 	return nil
+}
+
+// FailbackProgress returns the progress of a failback's current round.
+func FailbackProgress(f api.Failback) api.Progress {
+	return api.Progress{
+		What:  "comparing with point " + fmt.Sprint(f.Head.End),
+		Done:  f.Done,
+		Total: f.Total,
+		Unit:  "bytes",
+	}
+}
+
+// HandoverSteps returns the advice for a failback that has caught up. It names the group by its
+// UUID, because the other gateway may have another name for it, or another group of that name.
+func HandoverSteps(f api.Failback) string {
+	return api.Step("this gateway takes the group as soon as it is handed over; when its hosts have detached, run on "+f.Holder,
+		shell.Join("weir", "migrate", "start", f.Group, "--handover"),
+		shell.Join("weir", "migrate", "cutover", f.Group))
 }
 
 func (fb *Failback) reportText(text string) {

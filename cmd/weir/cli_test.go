@@ -3,6 +3,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -42,12 +45,14 @@ func scriptParams() testscript.Params {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits":   exits,
-			"ready":   ready,
-			"opening": opening,
-			"jsonhas": jsonHas,
-			"where":   where,
-			"tells":   tells,
+			"exits":         exits,
+			"ready":         ready,
+			"opening":       opening,
+			"jsonhas":       jsonHas,
+			"where":         where,
+			"tells":         tells,
+			"field":         jsonField,
+			"startfailback": startFailback,
 		},
 	}
 }
@@ -96,6 +101,20 @@ func opening(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		return nil
 	})
+}
+
+// startFailback DIR GROUP starts a direct failback through the API, as a program does.
+func startFailback(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: startfailback DIR GROUP")
+	}
+
+	d, err := client.New(client.Options{Data: ts.MkAbs(args[0])})
+	ts.Check(err)
+	defer d.Close()
+
+	_, err = client.Do(context.Background(), d, calls.StartFailback, calls.StartFailback.At(calls.ToGroup[api.FailbackStart]{}, args[1:]))
+	ts.Check(err)
 }
 
 // jsonHas FIELD checks that the latest standard output is a JSON object, or a list of them, with

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -15,7 +14,6 @@ const adviceIndent = "      "
 // errorText returns err with its advice. Each command has a line of its own.
 func errorText(err error) string {
 	cause, advice := api.SplitAdvice(err)
-	cause, advice = legacytext.CauseSteps(cause), legacytext.AdviceSteps(advice)
 	if shell.HasCommand(cause) {
 		cause = indent(cause)
 	} else if includesAdvice(err) && !shell.HasCommand(advice) {

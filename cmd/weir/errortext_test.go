@@ -10,7 +10,7 @@ import (
 
 func TestErrorText(t *testing.T) {
 	cause := errors.New("busy")
-	const two = "finish it with: weir migrate cutover; or cancel it with: weir migrate abort"
+	two := api.Steps(api.Step("finish it with", "weir migrate cutover"), api.Step("or cancel it with", "weir migrate abort"))
 	const split = "busy\n      finish it with:\n        weir migrate cutover\n      or cancel it with:\n        weir migrate abort"
 	for _, c := range []struct {
 		err  error
@@ -18,15 +18,11 @@ func TestErrorText(t *testing.T) {
 	}{
 		{cause, "busy"},
 		{errors.New("unavailable: weir is stopping"), "unavailable: weir is stopping"},
-		{errors.New("unavailable: weir is stopping; run: weir status"), "unavailable: weir is stopping; run:\n        weir status"},
 		{errors.New(two), "finish it with:\n        weir migrate cutover\n      or cancel it with:\n        weir migrate abort"},
-		{errors.Join(errors.New("run: weir wait 'a; b'"), cause), "run:\n        weir wait 'a; b'\n      busy"},
-		{errors.New("busy (run: weir status)"), "busy (run: weir status)"},
-		{api.ProblemOf(api.Advise(errors.New("run: weir status"), "try again")), "run:\n        weir status\n      try again"},
 		{api.Advise(cause, "try again"), "busy\n      try again"},
 		{api.ProblemOf(api.Advise(cause, "try again")), "busy (try again)"},
-		{api.Advise(cause, two), split},
-		{fmt.Errorf("group a: %w", api.ProblemOf(api.Advise(cause, two))), "group a: " + split},
+		{api.WithAdvice(cause, two), split},
+		{fmt.Errorf("group a: %w", api.ProblemOf(api.WithAdvice(cause, two))), "group a: " + split},
 		{api.ProblemOf(api.Advise(cause, "%s", api.Step("check", "weir status"))), "busy\n      check:\n        weir status"},
 		{api.WithAdvice(cause, api.Step("check", "weir status"), "try again"), "busy\n      check:\n        weir status\n      try again"},
 		{api.ProblemOf(api.Advise(errors.New(api.Step("run", "weir status")), "try again")), "run:\n        weir status\n      try again"},

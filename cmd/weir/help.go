@@ -21,10 +21,8 @@ The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
 var unlisted = []string{
 	// The appliance's services run these.
 	"appliance confirm", "appliance console", "appliance setup", "appliance system", "appliance welcome",
-	"dump",             // for developers
-	"job start",        // each kind of job has its own command
-	"migrate failback", // superseded by weir failback
-	"volume revert",    // superseded by weir restore
+	"dump",      // for developers
+	"job start", // each kind of job has its own command
 }
 
 func hideUnlisted(root *cobra.Command) {

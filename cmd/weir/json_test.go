@@ -27,7 +27,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "qemu-io")
 	p := scriptParams()
 	p.Files, p.ContinueOnError = []string{jsonScript}, true
-	p.Cmds["jsonerror"], p.Cmds["field"] = printsJSONError, jsonField
+	p.Cmds["jsonerror"] = printsJSONError
 	p.Cmds["json"] = func(ts *testscript.TestScript, neg bool, args []string) {
 		testenv.Progress(t, "weir %s", args[0])
 		printsJSON(ts, neg, args)

@@ -23,7 +23,7 @@ func TestPrintedCommandsAreQuoted(t *testing.T) {
 func TestUnquotedArguments(t *testing.T) {
 	for source, want := range map[string]string{
 		`f("group %s: run: weir disk add %s raw %s --node %s", a, b, shell.Word(c), d)`: "b d",
-		`f(err, "run: "+"weir volume revert %s@%d; %[1]s is lost", a, b)`:               "a",
+		`f(err, "run: "+"weir snapshot name %s@%d; %[1]s is lost", a, b)`:               "a",
 		`"weir group lock " + shell.Word(a) + " --to " + b + "; then " + c`:             "b",
 		`f("chown -R %d:%d %s", a, b, c)`:                                               "c",
 		`f("weir wait %s reports why %s lags", quotedName, b)`:                          "",

@@ -36,8 +36,8 @@ func (g stranded) aliases() []string {
 }
 
 // takeFromLost serves a request with Lost. It returns once this gateway takes the groups back by
-// itself, as in weir migrate failback. The standby disks are left as they are, because they may
-// hold the lost gateway's unsent writes.
+// itself. The standby disks are left as they are, because they may hold the lost gateway's unsent
+// writes.
 func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
 	otherFlags := len(in.To) > 0 || in.Hold || in.Dir != "" || in.Libvirt != "" || in.Reclaim != ""
 	if s.atNode() || otherFlags {

@@ -53,7 +53,7 @@ func nobodyHoldsAction(group string) string {
 		api.Step("or return to the state at the cutover", "weir group takeover"+api.GroupArgument(group)))
 }
 
-// failback drives the Follower of a group for weir migrate failback. It keeps up with the newest
+// failback drives the Follower of a group for a direct failback. It keeps up with the newest
 // point, and takes the group once that is handed over. It is safe for concurrent use.
 type failback struct {
 	g        *group.Group
@@ -169,7 +169,7 @@ func (x *failbacks) Waiting() string {
 		return ""
 	}
 	if advice == "" {
-		advice = api.Step("it continues when you have removed the cause; to cancel it", "weir migrate failback "+shell.Word(f.g.Name)+" --stop")
+		advice = api.Step("it continues when you have removed the cause; to cancel it", "weir failback "+shell.Word(f.g.Name)+" --cancel")
 	}
 	return api.Obstacle("its failback waits: "+cause, advice)
 }
@@ -320,7 +320,7 @@ func (s *FailbackService) failbackOf(group string) (*failback, error) {
 	f := failbacksOf(g).get()
 	if f == nil {
 		return nil, api.WithAdvice(fmt.Errorf("%w: no failback is running", api.ErrNotFound),
-			api.Step("start one with", "weir migrate failback"+api.GroupArgument(g.Name)))
+			api.Step("to see the failbacks that a node has started, run", "weir failback"))
 	}
 	return f, nil
 }

@@ -104,7 +104,7 @@ var table = [numKinds]row{
 	},
 	Failback: {
 		state:     "a failback of group {group} is in progress",
-		advice:    api.Steps(api.Step("wait for it with", "weir migrate failback {group}"), api.Step("or cancel it with", "weir migrate failback {group} --stop")),
+		advice:    api.Steps(api.Step("see its progress with", "weir failback {group} --status"), api.Step("or cancel it with", "weir failback {group} --cancel")),
 		blockedBy: []Kind{Cutover, StoppedCutover, MachineFailback},
 	},
 	Decide: {

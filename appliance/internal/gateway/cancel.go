@@ -38,7 +38,7 @@ func (gw *Gateway) cancelRestore(ctx context.Context, name string) (api.GroupDec
 	switch {
 	case was.Failback != nil:
 		return api.GroupDecision{}, api.Advise(fmt.Errorf("%w: group %s is failing back", api.ErrConflict, entry.Name),
-			"%s", api.Step("to cancel that", "weir migrate failback "+shell.Word(entry.Name)+" --stop"))
+			"%s", api.Step("to cancel that", "weir failback "+shell.Word(entry.Name)+" --cancel"))
 	case was.Act != group.ActRestore && was.Act != group.ActCancel:
 		return api.GroupDecision{}, fmt.Errorf("%w: no restore of group %s is in progress, or it has already replaced the volumes", api.ErrConflict, entry.Name)
 	}

@@ -217,6 +217,11 @@ func (in *invocation) chooseSourceFirst() Service {
 var homeFlags = []string{"yes", "dry-run", "dir", "libvirt", "release", "undo", "lost"}
 
 func (in *invocation) chooseForFailback() Service {
+	if len(in.args) > 0 {
+		if found := in.holders(in.gateways(), in.failsBackDirectly); len(found) > 0 {
+			return found[0]
+		}
+	}
 	if !in.hasBothRoles() {
 		return in.node()
 	}
@@ -227,6 +232,13 @@ func (in *invocation) chooseForFailback() Service {
 	}
 	in.noteDirection()
 	return in.node()
+}
+
+// failsBackDirectly asks whether a gateway takes the named groups back without a node.
+func (in *invocation) failsBackDirectly(ctx context.Context, d *client.Client) (bool, error) {
+	st, err := d.Status(ctx)
+	running := func(g api.Group) bool { return g.Failback != api.FailbackFailed }
+	return slices.ContainsFunc(lookup.FailingBack(st, in.args[0]), running), err
 }
 
 // awaitsMachines asks whether a gateway has a part in an unfinished failback.

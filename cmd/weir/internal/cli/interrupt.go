@@ -24,11 +24,6 @@ var changeContinues = api.Step("The daemon may have received the request. It fin
 const planMoveContinues = "A planned move that a node has started continues. A gateway finishes its move once a group is fenced, " +
 	"and otherwise rolls it back. To follow or finish the move, repeat the command."
 
-// lostFailbackContinues replaces the advice of weir failback with --lost, which no list of failbacks
-// shows.
-var lostFailbackContinues = api.Step("A failback that you have authorized continues in the gateway. To check, run",
-	"weir group list")
-
 // AfterInterrupt says, by command, what becomes of the operation when the command is interrupted.
 // SUBJECT stands for the result of subjectWords. Commands without it show all objects.
 var AfterInterrupt = map[string]string{
@@ -37,10 +32,6 @@ var AfterInterrupt = map[string]string{
 	"weir migrate start": api.Steps(
 		api.Step("A migration that has started continues. To check, run", "weir migrate status SUBJECT"),
 		api.Step("To cancel it, run", "weir migrate abort SUBJECT")),
-	"weir migrate failback": api.Steps(
-		api.Step("A failback that has started continues in the gateway. To check, run", "weir group show SUBJECT"),
-		api.Step("To cancel it, run", "weir migrate failback SUBJECT --stop")),
-	"weir volume revert":   api.Step("A revert that had started to write finishes in the background. Otherwise nothing was reverted. To see which, run", "weir events"),
 	"weir volume move":     api.Step("A move that was still copying is undone. Otherwise it finishes in the background. To check, run", "weir volume show SUBJECT"),
 	"weir snapshot create": api.Step("The snapshot may still be created. With --consistent, the gateway runs the thaw hook in any case. To check, run", "weir snapshot list SUBJECT"),
 	"weir group restore":   api.Steps(decisionContinues, api.Step("To cancel it, run", "weir group restore SUBJECT --cancel")),
@@ -67,8 +58,6 @@ func Interrupted(ctx context.Context, c *cobra.Command, err error) error {
 	switch {
 	case c.CommandPath() == "weir migrate cutover" && c.Flags().Changed("plan"):
 		action = planMoveContinues
-	case c.CommandPath() == "weir failback" && c.Flags().Changed("lost"):
-		action = lostFailbackContinues
 	case action == "" && client.ChangeSent(ctx):
 		action = changeContinues
 	}

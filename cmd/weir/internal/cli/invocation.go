@@ -89,8 +89,8 @@ func (in *invocation) flag(name string) string { return in.command.Flag(name).Va
 // destructiveCommands delete or replace data, or the rules that protect it. Their user may mean an
 // outdated copy, so they are never printed for another gateway.
 var destructiveCommands = []string{
-	"group delete", "group overwrite", "group restore", "group takeover", "migrate failback", "session forget",
-	"snapshot schedule delete", "volume access clear", "volume delete", "volume revert",
+	"group delete", "group overwrite", "group restore", "group takeover", "session forget",
+	"snapshot schedule delete", "volume access clear", "volume delete",
 }
 
 // referToGateway names the gateway that can answer a command which a node has refused for its role.

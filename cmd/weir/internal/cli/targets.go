@@ -83,10 +83,10 @@ var targets = map[target][]string{
 	theGateway: {
 		"group delete", "group lag", "group limit", "group mode", "group objective", "group overwrite", "group restore",
 		"group standby", "group takeover", "group throttle", "group weight",
-		"migrate abort", "migrate close", "migrate cutover", "migrate domain", "migrate failback", "migrate start",
+		"migrate abort", "migrate close", "migrate cutover", "migrate domain", "migrate start",
 		"migrate status", "session forget",
 		"snapshot create", "snapshot diff", "snapshot schedule delete", "snapshot schedule set", "trace record", "verify",
-		"volume delete", "volume move", "volume resize", "volume revert", "volume sensitivity", "volume writes", "wait",
+		"volume delete", "volume move", "volume resize", "volume sensitivity", "volume writes", "wait",
 	},
 	theServer: {"volume access clear", "volume access set", "volume access show", "volume attach"},
 	sourceFirst: {

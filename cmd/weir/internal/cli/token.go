@@ -7,38 +7,48 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
-	"github.com/weirstor/weir/target/textfile"
 )
 
 // tokenBytesMax limits how much is read from standard input.
 const tokenBytesMax = 16 << 10
 
-// TokenArgs is like check for a command whose only argument is a token. It also accepts a wrapped
-// token that the shell has split.
+const tokenAdvice = "a mail program may have wrapped or quoted it; copy only the token, as one line"
+
+// TokenArgs is like check for a command whose only argument is a token. It names the usual cause of
+// further arguments.
 func TokenArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
-		if _, ok := textfile.OwnToken(strings.Join(args, " ")); ok {
-			return nil
+		if len(args) > 1 {
+			return fmt.Errorf("the token must be one argument, but there are %d; %s", len(args), tokenAdvice)
 		}
 		return check(c, args)
 	}
 }
 
-// TokenArgument returns the token that the arguments give, which is read from in if they are "-".
-func TokenArgument(in io.Reader, args []string) (string, error) {
-	if arg := strings.Join(args, " "); arg != "-" {
-		in = strings.NewReader(arg) // "$(cat FILE)" keeps a byte order mark
+// TokenArgument returns the token in arg, or the one that is read from in if arg is "-".
+func TokenArgument(in io.Reader, arg string) (string, error) {
+	if arg == "-" {
+		text, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
+		if err != nil {
+			return "", err
+		}
+		arg = string(text)
 	}
 
-	b, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
-	if err != nil {
-		return "", err
+	token := strings.TrimSpace(arg)
+	if token == "" {
+		return "", fmt.Errorf("%w: the token is empty", exit.ErrUsage)
 	}
 
-	token, err := textfile.Token(b)
-	if err != nil {
-		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	for _, r := range token {
+		if !strings.ContainsRune(tokenAlphabet, r) {
+			return "", api.WithAdvice(fmt.Errorf("%w: the token contains %+q, which no token has", exit.ErrUsage, r), tokenAdvice)
+		}
 	}
 	return token, nil
 }
+
+// tokenAlphabet is that of base64url (RFC 4648 section 5), which also covers the tokens' prefixes.
+const tokenAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"

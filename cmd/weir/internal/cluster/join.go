@@ -122,7 +122,7 @@ func clusterJoin() *cobra.Command {
 				dir = filepath.Join(data, "certs")
 			}
 
-			token, err := cli.TokenArgument(c.InOrStdin(), args)
+			token, err := cli.TokenArgument(c.InOrStdin(), args[0])
 			if err != nil {
 				return err
 			}

@@ -97,7 +97,7 @@ func bootPartition() (*slots.Boot, error) {
 		Cmdline: string(cmdline),
 		Keys:    updateKeys,
 		Run:     service.Run,
-		Oldest:  appliance.OldestReleaseBelow("/var/lib/weir"),
+		Oldest:  appliance.OldestRelease,
 	}, err
 }
 

@@ -40,6 +40,16 @@ func GroupsNamed(st api.Status, name string) []api.Group {
 	return current
 }
 
+// FailingBack returns the groups that a gateway takes back by itself, or has failed to, among those
+// that name selects. The gateway's own name selects all groups, unless a group or volume has it.
+func FailingBack(st api.Status, name string) []api.Group {
+	groups := GroupsNamed(st, name)
+	if len(groups) == 0 && name == st.Node {
+		groups = st.Groups
+	}
+	return slices.DeleteFunc(slices.Clone(groups), func(g api.Group) bool { return g.Failback == "" })
+}
+
 // VolumeGroup is a group that was named by one of its volumes.
 type VolumeGroup struct {
 	Name    string // unambiguous, for requests and commands

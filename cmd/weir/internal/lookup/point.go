@@ -134,7 +134,7 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 		f.Snapshot, err = find(ctx, f.Group, f.Point)
 	}
 	if err == nil && f.Point == api.LatestPoint && f.Snapshot.Name != f.Point { // later requests must not see a newer point
-		f.Point, err = d.ExactLabel(ctx, f.Group, f.Snapshot)
+		f.Point = f.Snapshot.Point.ExactLabel()
 	}
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return f, err
@@ -199,7 +199,7 @@ func (f *Found) chooseByTime(c *cobra.Command, d *client.Client, st api.Status, 
 	}
 
 	if err == nil {
-		f.Point, err = d.ExactLabel(ctx, f.Group, f.Snapshot)
+		f.Point = f.Snapshot.Point.ExactLabel()
 	}
 	return err
 }

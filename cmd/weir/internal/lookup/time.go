@@ -96,7 +96,7 @@ func PointOfGroup(c *cobra.Command, d *client.Client, group, point string) (stri
 	if p, err := d.Snapshot(c.Context(), group, end); err == nil && p.Point.Digest == found.Snapshot.Point.Digest {
 		return end, nil
 	}
-	return d.ExactLabel(c.Context(), group, found.Snapshot)
+	return found.Snapshot.Point.ExactLabel(), nil
 }
 
 func looksLikeTime(point string) bool {

@@ -35,7 +35,7 @@ func joinCommand() *cobra.Command {
 				return fmt.Errorf("%w: give --data, the data directory of the second gateway", exit.ErrUsage)
 			}
 
-			token, err := cli.TokenArgument(c.InOrStdin(), args)
+			token, err := cli.TokenArgument(c.InOrStdin(), args[0])
 			if err != nil {
 				return err
 			}

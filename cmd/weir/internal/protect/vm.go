@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -108,10 +107,7 @@ func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectRe
 	if (o.request.All || o.request.Adopt) && o.common.Standby.Directory != "" { // the gateway needs the directory later
 		request := o.request
 		request.Standby = &o.common.Standby
-		result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
-		if !legacytext.LacksStandbyField(err) {
-			return result, err
-		}
+		return client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
 	}
 
 	result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: o.request})

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
@@ -49,6 +50,22 @@ func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 		}
 		for _, line := range api.AdviceLines(api.Steps(run.Effects...)) {
 			p.Line("%s", line.Text)
+		}
+	})
+}
+
+// awaitFailback shows the progress of a failback that the gateway drives, and returns when its
+// group is back.
+func awaitFailback(c *cobra.Command, r *cli.Remote, failback *workflow.Failback) (workflow.FailbackResult, error) {
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	defer b.Close()
+	return failback.Wait(c.Context(), func(s workflow.Stage) {
+		switch {
+		case s.Progress != nil:
+			b.Report(*s.Progress)
+		case !r.JSON:
+			b.Close()
+			fmt.Fprintln(c.ErrOrStderr(), s.Text)
 		}
 	})
 }

@@ -97,6 +97,17 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 		b.in.Machine = lookup.RecordedMachine(c.Context(), d, b.in.Machine)
 	}
 
+	if b.in.Machine != "" && !b.in.Lost && b.in.Reclaim == "" && !b.force {
+		st, _ := d.Status(c.Context()) // the requests below report a failure
+		groups := b.directGroups(c, d, st)
+		if len(groups) > 0 && (b.status || b.cancel) {
+			return b.direct(c, d, st, groups)
+		}
+		if slices.ContainsFunc(groups, isReturning) {
+			return errDirect(b.in.FailbackScope)
+		}
+	}
+
 	var run api.FailbackRun
 	switch {
 	case b.in.FailbackScope == api.FailbackScope{}:
@@ -155,6 +166,18 @@ func (b *vmFailback) list(c *cobra.Command, d *client.Client) error {
 	if err != nil {
 		return err
 	}
+
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return err
+	}
+
+	groups := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.Failback == "" })
+	direct, err := directRuns(c.Context(), d, st, groups)
+	if err != nil {
+		return err
+	}
+	list.Items = append(list.Items, direct...)
 
 	return b.remote.Print(c, list, func(p *output.Printer) {
 		if len(list.Items) == 0 {

@@ -47,7 +47,6 @@ func MigrateCommand() *cobra.Command {
 		cli.FromCall(r, calls.AbortMigration, nil, showMigration, &cobra.Command{Use: "abort"}),
 		cli.FromCall(r, calls.CloseMigration, nil, showMigration, &cobra.Command{Use: "close"}),
 		withPlanCutover(r, cutoverCommand(r)),
-		failbackCommand(r),
 		domainCommand(r),
 	)
 

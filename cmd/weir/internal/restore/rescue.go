@@ -20,10 +20,7 @@ import (
 // rescue writes the disks of a server to devices of this computer.
 func (r *command) rescue(c *cobra.Command, d *client.Client, in calls.RestoreMachineIn, point api.Snapshot, plan api.MachineRestored) (api.MachineRestored, error) {
 	ctx := c.Context()
-	label, err := d.ExactLabel(ctx, point.GroupID, point)
-	if err != nil {
-		return plan, err
-	}
+	label := point.Point.ExactLabel()
 
 	disks, err := r.openDisks(ctx, d, in.Body, &plan)
 	for _, disk := range disks {

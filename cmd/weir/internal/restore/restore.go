@@ -68,6 +68,7 @@ func Command() *cobra.Command {
 	f.StringVar(&in.Directory, "dir", "", "`DIR` for new images (default: that of the VM's first disk, or else libvirt's pool default)")
 	f.StringArrayVar(&r.disks, "disk", nil, "in a rescue system: write a disk of the server to a device of this computer, as `NAME=DEVICE`; repeatable")
 	f.BoolVar(&in.NoUndo, "no-undo", false, "do not save the present state; whatever is in no recovery point yet is lost")
+	f.BoolVar(&in.NoUndo, "discard-unsent", false, "the same as --no-undo; after a ransomware attack, it skips sending the unsent writes")
 	f.BoolVar(&in.CompareFirst, "compare-first", false, "compare the whole disks with the point before the VM may start, instead of afterwards in the background")
 	f.BoolVar(&in.Salvage, "salvage", false, "write zeroes in place of the blocks that the point has lost, and list them")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show what would be done")

@@ -118,14 +118,9 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		return err
 	}
 
-	label, err := d.ExactLabel(c.Context(), g.Name, point)
-	if err != nil {
-		return err
-	}
-
 	in := api.RevertRequest{
 		Volume:        target.Volume,
-		Point:         label,
+		Point:         point.Point.ExactLabel(),
 		DiscardUnsent: r.request.NoUndo,
 		Yes:           r.yes,
 	}

@@ -125,7 +125,7 @@ func (o *options) standby(c *cobra.Command, _ []string) error {
 func (o *options) source(c *cobra.Command, args []string) (err error) {
 	var token string
 	if len(args) > 0 {
-		if token, err = cli.TokenArgument(c.InOrStdin(), args); err != nil {
+		if token, err = cli.TokenArgument(c.InOrStdin(), args[0]); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,7 @@ func Command() *cobra.Command {
 	create.MarkFlagsMutuallyExclusive("adopt", "from")
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
 
-	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), deleteCommand(r), accessCommand(r), attachCommand(r), detachCommand(),
+	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), moveCommand(r), deleteCommand(r), accessCommand(r), attachCommand(r), detachCommand(),
 		&cobra.Command{
 			Use:   "list [GROUP]",
 			Short: "List volumes",
