@@ -42,7 +42,8 @@ func (h Host) release() string { return h.text("/proc/sys/kernel/osrelease") }
 
 var releasePart = regexp.MustCompile(`\d+|[a-z]+`)
 
-// compareReleases orders kernel releases as RPM does: a number is newer than a word.
+// compareReleases orders kernel releases as RPM does: a number is newer than a word. Debian's order
+// is the reverse, and would take 3.10.0-1160.el7 for newer than its update 3.10.0-1160.119.1.el7.
 func compareReleases(a, b string) int {
 	number := func(part string) int {
 		if n, err := strconv.Atoi(part); err == nil {
