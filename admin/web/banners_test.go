@@ -17,7 +17,7 @@ func TestOneBannerPerEvent(t *testing.T) {
 		Rule:    api.RuleGatewaySilent,
 		Reason:  "gw1 is unreachable",
 		Action:  action,
-		Runbook: "guide/failover.md",
+		Runbook: "runbooks/site-lost.md",
 	}
 
 	st.Alerts = []api.Alert{{Rule: api.RuleLag, Level: "warning", Text: "mail is behind", Since: time.Now()},
@@ -31,13 +31,13 @@ func TestOneBannerPerEvent(t *testing.T) {
 
 	body := get(t, newSite(t, &fake{status: st}), "/").Body.String()
 	for text, want := range map[string]int{
-		`class="health `:                   1,
-		`class="health bad"`:               1,
-		"a moment ago":                     0,
-		"mail is behind":                   1,
-		">weir failover gw1</pre>":         1,
-		`href="/manual/guide/failover.md"`: 1,
-		`href="/failover"`:                 1,
+		`class="health `:                       1,
+		`class="health bad"`:                   1,
+		"a moment ago":                         0,
+		"mail is behind":                       1,
+		">weir failover gw1</pre>":             1,
+		`href="/manual/runbooks/site-lost.md"`: 1,
+		`href="/failover"`:                     1,
 	} {
 		if got := strings.Count(body, text); got != want {
 			t.Errorf("%q occurs %d times, want %d", text, got, want)

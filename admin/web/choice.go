@@ -64,7 +64,7 @@ func pointQuery(label string, at time.Time) url.Values {
 // choosePoint returns the point that the address selects, or else the newest readable one.
 func (v *visit) choosePoint(ctx context.Context, group string) (pointChoice, error) {
 	source := v.site.opt.Source
-	label := cmp.Or(v.http.PathValue("point"), v.query("point"))
+	label := v.query("point")
 	timeText := v.query("time")
 	if label == "" && timeText == "" {
 		return v.newestPoint(ctx, group)

@@ -22,13 +22,6 @@ func (s *Site) filesPage() *page {
 	}
 }
 
-// pointFilesPage is filesPage under its address in releases up to 0.7.0.
-func (s *Site) pointFilesPage() *page {
-	p := s.filesPage()
-	p.path = "/groups/{group}/points/{point}/files"
-	return p
-}
-
 // machineFilesPage is filesPage for the disks of a machine.
 func (s *Site) machineFilesPage() *page {
 	p := s.filesPage()

@@ -8,12 +8,11 @@ import (
 
 func (s *Site) groupPage() *page {
 	return &page{
-		path:     "/groups/{group}",
-		file:     "group.html",
-		nav:      "points",
-		role:     RoleViewer,
-		redirect: toRestore,
-		parts:    groupParts,
+		path:  "/groups/{group}",
+		file:  "group.html",
+		nav:   "points",
+		role:  RoleViewer,
+		parts: groupParts,
 		open: func(_ context.Context, v *visit) error {
 			g, err := v.group()
 			v.title, v.model = "Group "+g.Title(), g

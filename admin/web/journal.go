@@ -24,8 +24,8 @@ type journalZoom struct {
 	steps int
 }
 
-// journalZooms lists the scales of a day, of twenty minutes and of one minute.
-var journalZooms = []journalZoom{{15 * time.Minute, 96}, {15 * time.Second, 80}, {time.Second, 60}}
+// dayZoom is the scale at which the chart spans a day.
+var dayZoom = journalZoom{15 * time.Minute, 96}
 
 // axis returns the period with center in its middle, or else the latest one.
 func (z journalZoom) axis(center, now time.Time) timeAxis {

@@ -39,22 +39,19 @@ func TestJournalChart(t *testing.T) {
 	for _, page := range []string{"/machines/web0/restore", "/groups/g0/restore"} {
 		expectPage(t, site, page, "The tallest has 4.0 MiB", "14 Nov 2023 23:00 CET to", "slot gap", "Zero or unchanged: 1.0 TiB", "step=30",
 			"Metadata: 1.0 MiB. Large changes: 3.0 MiB", "Snapshot name-1000 of", "!Whole history")
-		expectPage(t, site, page+"?zoom=9&around=x", "Whole history", "time=", "!and zoom in")
+		expectPage(t, site, page+"?step=1&around=x", "Whole history", "time=", "!and zoom in")
 		expectPage(t, site, page+"?time=2023-11-15T13:40:06Z", `aria-current="true"`, "Recovery point of 15 Nov 2023 14:40:01 CET",
 			"5s before the requested time", "about 1m30s", `name="point" value="" data-group=`, "!Details of the point")
 		expectPage(t, site, page+"?time=noon", "is not a time", "!Browse files")
 	}
 }
 
-func TestLinksOfEarlierReleases(t *testing.T) {
+func TestRedirectsToRestorePage(t *testing.T) {
 	site := newSite(t, withMachines(api.RoleGateway, 1))
 	for from, to := range map[string]string{
-		"/machines/web0?point=500&back=x":                     "/machines/web0/restore?point=500&back=x",
-		"/groups/g0?time=14:00":                               "/groups/g0/restore?time=14:00",
 		"/groups/g0/restore?time=14:00":                       "/machines/g0/restore?time=14:00",
 		"/groups/g0/points/3?time=2023-11-15T13%3A40%3A06Z":   "/groups/g0/restore?point=3&time=2023-11-15T13%3A40%3A06Z",
 		"/groups/g0/points/500?time=2023-11-15T13%3A40%3A06Z": "",
-		"/groups/g0/points/500/files":                         "",
 	} {
 		if got := get(t, site, from).Header().Get("Location"); got != to {
 			t.Errorf("%s leads to %q, want %q", from, got, to)

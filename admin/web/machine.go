@@ -11,13 +11,12 @@ import (
 
 func (s *Site) machinePage() *page {
 	return &page{
-		path:     "/machines/{machine}",
-		file:     "machine.html",
-		nav:      "machines",
-		role:     RoleViewer,
-		redirect: toRestore,
-		open:     openMachine,
-		parts:    machineParts,
+		path:  "/machines/{machine}",
+		file:  "machine.html",
+		nav:   "machines",
+		role:  RoleViewer,
+		open:  openMachine,
+		parts: machineParts,
 	}
 }
 

@@ -55,17 +55,9 @@ func TestManualWorksOffline(t *testing.T) {
 	}
 
 	visit("the navigation", &url.URL{Path: api.ManualPath})
-	for old := range movedPages {
-		visit("an earlier release", &url.URL{Path: api.ManualPath + old})
-	}
-
 	for _, section := range printedSections {
 		section.Path = api.ManualPath + "guide/" + section.Path
 		visit("a released message", &section)
-	}
-
-	for format := range strings.FieldsSeq("admin clone index keys lending meta mirror pack pair recovery rounds store token trace vm write-log") {
-		visit("release 0.3.0", &url.URL{Path: api.ManualPath + "format-" + format + ".md"})
 	}
 
 	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "See Contributing, the <a") {

@@ -48,7 +48,7 @@ func (v *visit) nodeDay(ctx context.Context) nodeDay {
 		}
 	}
 
-	scale := journalZooms[0]
+	scale := dayZoom
 	axis := scale.axis(time.Time{}, v.status.Now)
 	if !v.status.Outage.Unreached() {
 		v.readJournals(ctx, groups, axis)
@@ -97,7 +97,7 @@ func (v *visit) readJournals(ctx context.Context, groups []string, axis timeAxis
 			continue
 		}
 
-		steps, err := v.site.opt.Source.JournalActivity(ctx, id, axis.from, axis.slot, journalZooms[0].steps)
+		steps, err := v.site.opt.Source.JournalActivity(ctx, id, axis.from, axis.slot, dayZoom.steps)
 		if err == nil {
 			reading = journalReading{from: axis.from, steps: steps}
 		}

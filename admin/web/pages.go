@@ -5,7 +5,7 @@ func (s *Site) allPages() []*page {
 	return []*page{
 		s.overviewPage(), s.volumesPage(), s.volumePage(), s.topFilesFragment(),
 		s.groupsPage(), s.groupPage(), s.groupSettingsPage(), s.diffFragment(), s.pointPage(),
-		s.restorePage(), s.machineRestorePage(), s.clonePage(), s.filesPage(), s.pointFilesPage(),
+		s.restorePage(), s.machineRestorePage(), s.clonePage(), s.filesPage(),
 		s.versionsFragment(), s.machineVersionsFragment(),
 		s.machineFilesPage(), s.retireFragment(), s.enrollPage(), s.reportPage(), s.defaultsFragment(),
 		s.clusterPage(), s.pairPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),

@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -49,16 +48,6 @@ func toMachineRestore(v *visit) string {
 		return ""
 	}
 	return "/machines/" + g.ID + "/restore?" + v.http.URL.RawQuery
-}
-
-// toRestore leads from the page of a machine or group to its restore page, if the address selects a
-// point or a period. The links of releases up to 0.7.0 do that.
-func toRestore(v *visit) string {
-	selects := slices.ContainsFunc([]string{"point", "time", "zoom", "period", "before"}, v.http.URL.Query().Has)
-	if !selects {
-		return ""
-	}
-	return v.http.URL.EscapedPath() + "/restore?" + v.http.URL.RawQuery
 }
 
 func openRestore(ctx context.Context, v *visit) error {

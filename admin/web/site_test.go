@@ -65,7 +65,7 @@ func TestPages(t *testing.T) {
 		{"/clones/look", []string{"Attach vm1@look to a host", "connect example.com", "Delete clone"}},
 		{"/groups/g1/points/9990", []string{"Recovery point of 15 Nov 2023 15:52:20 CET", "vm1@2023-11-15T15:52:20", `value="9990"`}},
 		{"/groups/g1/points/name-900", []string{"until it is deleted", `href="/groups/g2/points/name-900"`}},
-		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/snapshots/9990/file?path=%2Fhome%2Fx%2Fc%26d&amp;time=2023-11-15T14%3A52%3A20Z&amp;volume=vm1"}},
+		{"/groups/g1/files?point=9990&volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/snapshots/9990/file?path=%2Fhome%2Fx%2Fc%26d&amp;time=2023-11-15T14%3A52%3A20Z&amp;volume=vm1"}},
 		{"/groups/g1/diff?volume=vm1&from=9990", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
 		{"/cluster", []string{"2 of 3 nodes are online", "unreachable", "weir cluster replace", "late", "p3 copying it", "Free space", "/srv/standby", "full in about 3 days"}},
@@ -137,7 +137,7 @@ func TestRolesAndEmptyStates(t *testing.T) {
 		}
 	}
 
-	for _, path := range []string{"/groups/g0/points/9990/files?volume=vm0", "/groups/g0/diff?volume=vm0&from=9990", "/groups/g0/versions?path=a", "/audit"} {
+	for _, path := range []string{"/groups/g0/files?point=9990&volume=vm0", "/groups/g0/diff?volume=vm0&from=9990", "/groups/g0/versions?path=a", "/audit"} {
 		if w := get(t, site, path); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "role") {
 			t.Errorf("%s: a viewer gets %d", path, w.Code)
 		}

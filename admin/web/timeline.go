@@ -160,12 +160,8 @@ func (t *timeline) chooseSection(v *visit, g api.Group, points []api.Snapshot, s
 	link("whole", "Whole history", 0, 0)
 }
 
-// requestedSection returns the parameters step and around, or zeroes. The links of release 0.7.0
-// have an index of journalZooms instead of the step.
+// requestedSection returns the parameters step and around, or zeroes.
 func (v *visit) requestedSection() (step time.Duration, center time.Time) {
-	if zoom, err := strconv.Atoi(v.query("zoom")); err == nil {
-		step = journalZooms[min(max(zoom, 0), len(journalZooms)-1)].step
-	}
 	if seconds, err := strconv.ParseUint(v.query("step"), 10, 32); err == nil {
 		step = time.Duration(seconds) * time.Second
 	}

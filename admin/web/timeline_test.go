@@ -34,7 +34,7 @@ func TestTimeline(t *testing.T) {
 	}
 
 	expectPage(t, site, "/machines/web0/restore?point=500", `aria-current="true"`, "Recovery point of 15 Nov 2023 00:03:20 CET",
-		"/machines/g0/files?point=500&amp;time=2023-11-14T23%3A03%3A20Z", `value="2023-11-14T23:03:20Z"`, "https://gw1.example:8480/machines/g0?point=500", "!Review restore")
+		"/machines/g0/files?point=500&amp;time=2023-11-14T23%3A03%3A20Z", `value="2023-11-14T23:03:20Z"`, "https://gw1.example:8480/machines/g0/restore?point=500", "!Review restore")
 	expectPage(t, site, "/machines/web0/restore?point=3", "Select time", "There is no point", "!Browse files")
 }
 

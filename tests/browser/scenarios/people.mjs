@@ -129,7 +129,7 @@ await scenario(async () => {
       await eve.locator("h1").waitFor({ state: "attached" });
       if (await eve.locator("form[data-call]").count()) throw new Error(`${path} offers a change to a viewer`);
     }
-    await eve.goto("/groups/keys/points/by-keyboard/files?volume=keys");
+    await eve.goto("/groups/keys/files?point=by-keyboard&volume=keys");
     await sees(eve, "main", "role operator");
     const status = await eve.evaluate(async () => {
       const csrf = document.querySelector('meta[name="csrf"]').content;
