@@ -135,10 +135,6 @@ func expose(e *exposition, st api.Status) {
 
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
-		duplicate := func(b api.Alert) bool { return b.Rule == a.Alias && b.Subject == a.Subject }
-		if a.Alias != "" && !slices.ContainsFunc(st.Alerts, duplicate) {
-			out.gauge(alertMetric, 1, a.Alias, a.Subject, a.Level)
-		}
 	}
 
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)

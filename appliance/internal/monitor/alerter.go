@@ -111,7 +111,12 @@ func (a *Alerter) Evaluate(now time.Time) {
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Notifications(now, changes)
 	announced := maps.Clone(a.mu.incidents.announced)
-	messages := slices.Concat(a.mu.engine.Messages(a.proc.DisplayName(), now, told), a.mu.incidents.mails(now, &f.Status, site, a.mu.engine, told))
+
+	var messages []alerts.Message
+	for _, c := range told {
+		messages = append(messages, alerts.MessageOf(a.proc.DisplayName(), now, c))
+	}
+	messages = append(messages, a.mu.incidents.mails(now, &f.Status, site, a.mu.engine, told)...)
 	changed := len(changes)+len(told)+len(messages) > 0 || !maps.Equal(announced, a.mu.incidents.announced)
 
 	for _, m := range messages { // under mu, so that saved state has each message as either unsent or queued
@@ -371,7 +376,6 @@ func (a *Alerter) list() (out api.Alerts) {
 			Action:        x.Action,
 			Failback:      x.Failback,
 			Runbook:       x.Rule.Runbook,
-			Alias:         x.Rule.Alias,
 			Group:         a.mu.groupOf(x.Rule.Name, x.Subject),
 			SilencedUntil: a.mu.engine.SilencedUntil(now, &x),
 		})

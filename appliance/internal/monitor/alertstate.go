@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,7 +13,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
@@ -35,8 +35,7 @@ func (a *Alerter) restore() error {
 		return fmt.Errorf("alerts: %w", err)
 	}
 
-	var s alerts.State
-	err := durable.ReadJSON(path, alertsFileBytes, &s)
+	s, err := readAlertState(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -61,6 +60,15 @@ func (a *Alerter) restore() error {
 	return nil
 }
 
+func readAlertState(path string) (alerts.State, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return alerts.State{}, err
+	}
+	defer f.Close()
+	return alerts.DecodeState(io.LimitReader(f, alertsFileBytes))
+}
+
 // save stores alerts, silences and queued messages. A failure is logged, and does not stop alerts
 // from being sent.
 func (a *Alerter) save() {
@@ -82,7 +90,12 @@ func (a *Alerter) persist() error {
 	}
 	s.Announced, s.Reported = maps.Clone(a.mu.incidents.announced), a.mu.reported
 	a.mu.Unlock()
-	return a.proc.Files.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)
+
+	content, err := s.Encode()
+	if err != nil {
+		return err
+	}
+	return a.proc.Files.Replace(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), content)
 }
 
 // SilenceAlerts implements admin.Alerter.

@@ -49,10 +49,9 @@ func (l *incidentLog) mails(now time.Time, st *api.Status, site judge.SiteVerdic
 		if isLocal(&c.Alert, st.Role) {
 			subject = relayedSubject(st.Node, c.Alert.Rule.Name, subject)
 		}
-		for _, m := range e.Messages(st.Node, now, []alerts.Change{c}) {
-			m.Topic, m.State = m.Rule+" "+subject, m.Status
-			out = append(out, m)
-		}
+		m := alerts.MessageOf(st.Node, now, c)
+		m.Topic, m.State = m.Rule+" "+subject, m.Status
+		out = append(out, m)
 	}
 
 	return out

@@ -25,10 +25,6 @@ type Message struct {
 	Action  string    `json:"action,omitempty"`
 	Runbook string    `json:"runbook,omitempty"` // the page of the manual; see api.RunbookOf
 
-	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of
-	// that rule.
-	AliasOf string `json:"alias_of,omitempty"`
-
 	// Only mails have these fields. Mails of different nodes say the same if their Topic and State
 	// are equal.
 	Topic string `json:"topic,omitempty"`
@@ -129,9 +125,6 @@ func (m *Message) body() string {
 	return s + "\n" + m.footer()
 }
 
-func (m *Message) footer() (s string) {
-	if m.AliasOf != "" {
-		s = fmt.Sprintf("This repeats the alert %s under its older name. To stop these copies, name %[1]s under alerts.rules in the configuration.\n\n", m.AliasOf)
-	}
-	return s + fmt.Sprintf("system %s, rule %s (%s), since %s\n", m.System, m.Rule, m.Level, m.Since.Format(time.RFC3339))
+func (m *Message) footer() string {
+	return fmt.Sprintf("system %s, rule %s (%s), since %s\n", m.System, m.Rule, m.Level, m.Since.Format(time.RFC3339))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -18,7 +17,7 @@ func ObservePlans(st *api.Status) (out []Observation) {
 	for _, p := range st.Plans {
 		quotedName := shell.Word(p.Name)
 		if problems := p.Readiness.Problems; len(problems) > 0 {
-			cause := cmp.Or(p.Readiness.Cause, legacytext.PlanCause(problems[0]))
+			cause := cmp.Or(p.Readiness.Cause, problems[0]) // a stored check may have no separate cause
 			out = append(out, newObservation(api.RulePlanNotReady, p.Name, 1, fmt.Sprintf("recovery plan %s is %s: %s", p.Name, p.Readiness.Text(), cause),
 				api.Step("remove the cause, then run on "+p.Node, "weir recovery check "+quotedName)))
 		}

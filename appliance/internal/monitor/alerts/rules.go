@@ -12,10 +12,6 @@ import (
 type Rule struct {
 	rules.Rule
 	Clear float64 // a firing alert can resolve at or below this value
-
-	// Alias is a second name under which the rule's alerts reach receivers and metrics, and by
-	// which they can be silenced.
-	Alias string
 }
 
 // clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The
@@ -40,13 +36,7 @@ func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 			r.Limit = rpo.Seconds()
 		}
 
-		set, own := c.Rules[config.RuleName(r.Name)]
-		if !own && r.Name == api.RuleDiskFailed {
-			// A configuration that does not name this rule may be written for 0.1.0, where
-			// disk_conflict covers failed disks too.
-			set, r.Alias = c.Rules[api.RuleConflict], api.RuleConflict
-		}
-
+		set := c.Rules[config.RuleName(r.Name)]
 		if set.Off {
 			continue
 		}

@@ -35,7 +35,7 @@ type Silence struct {
 }
 
 func (s *Silence) covers(a *Alert) bool {
-	return (s.Rule == "" || s.Rule == a.Rule.Name || s.Rule == a.Rule.Alias) && (s.Subject == "" || s.Subject == a.Subject)
+	return (s.Rule == "" || s.Rule == a.Rule.Name) && (s.Subject == "" || s.Subject == a.Subject)
 }
 
 // Silence adds a silence and assigns its ID. The caller sets all other fields. An invalid silence

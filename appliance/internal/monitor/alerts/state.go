@@ -1,12 +1,15 @@
 package alerts
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 )
 
 // stateVersion is the version of State; docs/formats/admin.md describes it.
@@ -58,10 +61,80 @@ type SavedAlert struct {
 	Action  string    `json:"action,omitempty"`
 	Held    bool      `json:"held,omitempty"`
 	Host    string    `json:"host,omitempty"`
+
+	Failback string `json:"-"` // stored in the stateAppendix
+}
+
+// stateAppendix is a second JSON value that follows the State in its file. Release 0.8.0 discards a
+// file whose first value has an unknown field, but it does not read beyond that value.
+type stateAppendix struct {
+	Failbacks map[int]string `json:"failbacks"` // by index in State.alerts
+}
+
+// alerts returns the firing alerts, followed by the resolved ones.
+func (s *State) alerts() (all []*SavedAlert) {
+	for _, list := range [][]SavedAlert{s.Firing, s.Ended} {
+		for i := range list {
+			all = append(all, &list[i])
+		}
+	}
+	return all
+}
+
+// Encode returns the content of the state's file.
+func (s *State) Encode() ([]byte, error) {
+	appendix := stateAppendix{Failbacks: map[int]string{}}
+	for i, a := range s.alerts() {
+		if a.Failback != "" {
+			appendix.Failbacks[i] = a.Failback
+		}
+	}
+
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(s); err != nil || len(appendix.Failbacks) == 0 {
+		return out.Bytes(), err
+	}
+
+	err := encoder.Encode(appendix)
+	return out.Bytes(), err
+}
+
+// DecodeState reads the result of State.Encode. It ignores unknown fields, because refusing the
+// file would lose all silences and undelivered messages.
+func DecodeState(r io.Reader) (s State, err error) {
+	decoder := json.NewDecoder(r)
+	if err := decoder.Decode(&s); err != nil {
+		return State{}, err
+	}
+
+	var appendix stateAppendix
+	if err := decoder.Decode(&appendix); err != nil && !errors.Is(err, io.EOF) {
+		return State{}, err
+	}
+	for i, a := range s.alerts() {
+		a.Failback = appendix.Failbacks[i]
+	}
+
+	return s, nil
 }
 
 func saved(a *Alert) SavedAlert {
-	return SavedAlert{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action, a.Held, a.Host}
+	return SavedAlert{
+		Rule:     a.Rule.Name,
+		Subject:  a.Subject,
+		Since:    a.Since,
+		Fired:    a.Fired,
+		Ended:    a.Ended,
+		Told:     a.Told,
+		Value:    a.Value,
+		Text:     a.Text,
+		Action:   a.Action,
+		Held:     a.Held,
+		Host:     a.Host,
+		Failback: a.Failback,
+	}
 }
 
 // State returns the engine's state for saving.
@@ -101,8 +174,6 @@ func (e *Engine) Restore(s State) error {
 	return nil
 }
 
-// alert restores an alert. The file keeps the fields of release 0.5.0, which rejects others, so
-// Failback comes from the text until the next observation.
 func (x *SavedAlert) alert(r Rule) *Alert {
 	return &Alert{
 		Rule:     r,
@@ -116,6 +187,6 @@ func (x *SavedAlert) alert(r Rule) *Alert {
 		Action:   x.Action,
 		Held:     x.Held,
 		Host:     x.Host,
-		Failback: legacytext.StalledFailback(x.Text),
+		Failback: x.Failback,
 	}
 }

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/rules"
+	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/target/errkind"
 )
 
@@ -51,13 +54,14 @@ func (w *watched) step(seconds int, values map[string]float64) (happened, told s
 
 // again simulates a restart of the engine.
 func (w *watched) again(rules []Rule) {
-	b, err := json.Marshal(w.e.State())
+	before := w.e.State()
+	b, err := before.Encode()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 
-	var s State
-	if err := json.Unmarshal(b, &s); err != nil {
+	s, err := DecodeState(bytes.NewReader(b))
+	if err != nil {
 		w.t.Fatal(err)
 	}
 
@@ -104,6 +108,71 @@ func TestRestart(t *testing.T) {
 	}
 	if err := w.e.Restore(State{Version: 2}); err == nil {
 		t.Error("another version was read")
+	}
+}
+
+func TestFailbackSurvivesRestart(t *testing.T) {
+	w := &watched{t, NewEngine(watchedRules())}
+	firing := []Observation{{Rule: "q", Subject: "a", Value: 11}, {Rule: "q", Subject: "b", Value: 11, Failback: "plan shop"}}
+	w.e.Step(start, append(firing, Observation{Rule: "q", Subject: "c", Value: 11, Failback: "machine web"}))
+	w.e.Step(start.Add(time.Second), firing)
+	w.e.Step(start.Add(time.Hour), firing)
+
+	w.again(watchedRules())
+	list := w.e.Alerts()
+	if len(list) != 3 || list[0].Failback != "" || list[1].Failback != "plan shop" || list[2].Failback != "machine web" {
+		t.Errorf("after a restart: %+v", list)
+	}
+
+	// Release 0.8.0 reads the first value, and refuses a field that it does not know.
+	state := w.e.State()
+	content, err := state.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var first json.RawMessage
+	if err := json.NewDecoder(bytes.NewReader(content)).Decode(&first); err != nil || bytes.Contains(first, []byte("failback")) {
+		t.Errorf("the first value is %s: %v", first, err)
+	}
+}
+
+// Up to release 0.8.0, a waiting message can have a field that Message lacks.
+const stateWithAlias = `{"version": 1, "waiting": [{"receiver": "r", "messages": [{"rule": "disk_conflict", "alias_of": "disk_failed"}]}]}`
+
+func TestUnknownFieldLosesNoMessage(t *testing.T) {
+	s, err := DecodeState(strings.NewReader(stateWithAlias))
+	if err != nil || len(s.Waiting) != 1 || len(s.Waiting[0].Messages) != 1 {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func FuzzDecodeState(f *testing.F) {
+	f.Add(stateWithAlias)
+	f.Add(`{"version": 1, "firing": [{"rule": "q"}]} {"failbacks": {"0": "plan shop", "7": "x"}}`)
+	f.Fuzz(func(t *testing.T, content string) {
+		s, err := DecodeState(strings.NewReader(content))
+		if err != nil || s.Version != stateVersion {
+			return
+		}
+		if err := NewEngine(watchedRules()).Restore(s); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Neither a setting nor a silence of disk_conflict hides a failed disk.
+func TestFailedDiskIsItsOwnRule(t *testing.T) {
+	hour := config.Duration(time.Hour)
+	e := NewEngine(mustRules(t, config.Alerts{Rules: map[config.RuleName]config.AlertRule{api.RuleConflict: {For: &hour}}}, 0))
+	if _, err := e.Silence(Silence{Rule: api.RuleConflict, Made: start, Until: start.Add(time.Hour)}); err != nil {
+		t.Fatal(err)
+	}
+
+	seen := Evaluate(&Facts{Status: api.Status{Disks: []api.Disk{{Place: "/d", State: "failed"}}}})
+	e.Step(start, seen)
+	now := start.Add(time.Minute)
+	if sent := e.Notifications(now, e.Step(now, seen)); len(sent) != 1 || sent[0].Alert.Rule.Name != api.RuleDiskFailed {
+		t.Errorf("sent %+v", sent)
 	}
 }
 
