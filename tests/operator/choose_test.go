@@ -259,7 +259,7 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 		{when(lost, 8, 1), decide(gw, group, api.GroupAct{Act: api.ActRestore})},
 		{when(lost, 8, 1), decide(gw, group, api.GroupAct{Act: api.ActTakeover})},
 		{when(lost, 6, 1), decide(gw, group, api.GroupAct{Act: api.ActOverwrite})},
-		{when(lost && !idle, 20, 1), failBackGroup(gw, group, pick(c, []string{other, other, other, ""}))},
+		{when(lost && !idle, 20, 1), directFailback(gw, group, pick(c, []string{other, other, other, ""}))},
 		{when(lost && !idle, 20, 0), failBackTo(at, pick(c, failbackNames(s, at)), c.percent(30))},
 		{when(lost, 6, 1), failBackFromLost(at)},
 	}

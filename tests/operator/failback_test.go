@@ -104,10 +104,10 @@ func failBackFromLost(at target) command {
 	return c
 }
 
-// failBackGroup starts the failback of one group through the REST API, and has the gateway from
+// directFailback starts a direct failback through the REST API, and has the gateway from
 // hand the group over. If from is empty, it declares the serving gateway lost instead, which this
 // route accepts even while that gateway runs.
-func failBackGroup(at, group, from string) command {
+func directFailback(at, group, from string) command {
 	c := command{
 		at:       at,
 		line:     "(REST startFailback " + group + option(from != "", "with a handover at "+from) + option(from == "", "lost") + ")",
@@ -127,7 +127,8 @@ func failBackGroup(at, group, from string) command {
 			return nil, err
 		}
 
-		started, err := d.StartFailback(ctx, group, api.FailbackStart{Lost: from == ""})
+		in := calls.ToGroup[api.FailbackStart]{Group: group, Body: api.FailbackStart{Lost: from == ""}}
+		started, err := client.Do(ctx, d, calls.StartFailback, in)
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +215,7 @@ func (w *world) cancelFailbacks(ctx context.Context) error {
 }
 
 // Random sequences rarely get this far. A group is handed over, a failback is canceled and undone
-// by an overwrite, another one ends, and a third one returns the group through the REST API.
+// by an overwrite, another one ends, and a third one is a direct failback.
 //
 //weir:full-only
 func TestOperatorFailsBack(t *testing.T) {
@@ -230,7 +231,7 @@ func TestOperatorFailsBack(t *testing.T) {
 			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
 			grantGroup(home+"/mail", other), createGroup(other, "mail"),
 			away, failBackTo(at, at.ID, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, at.ID, false),
-			away, failBackGroup(home, "mail", other),
+			grantGroup(home+"/mail", other), away, directFailback(home, "mail", other),
 		}
 	}
 

@@ -175,15 +175,14 @@ func TestLostFailbackReportsClosedVolumes(t *testing.T) {
 	s.weir(s.gw1, s.printed(out, "access clear"))
 }
 
-// A failback that the REST API has started for one group names the lost gateway too, and its
-// advice works.
+// A direct failback names the lost gateway too, and its advice works.
 //
 //weir:extra
-func TestGroupFailbackNamesTheLostGateway(t *testing.T) {
+func TestDirectFailbackNamesTheLostGateway(t *testing.T) {
 	s := servedAway(t)
 	s.gw1 = s.start(s.gw1.Spec)
 	s.shows(s.gw1, "status", "read-only")
-	_, err := s.gw1.Client.StartFailback(t.Context(), api.DefaultGroup, api.FailbackStart{})
+	_, err := client.Do(t.Context(), s.gw1.Client, calls.StartFailback, calls.ToGroup[api.FailbackStart]{Group: api.DefaultGroup})
 	s.must(err)
 
 	s.must(s.gw2.Stop())

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
-	"github.com/weirstor/weir/target/nbd/client"
+	nbdclient "github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -33,7 +35,8 @@ func TestFailbackFollows(t *testing.T) {
 		write(t, first, content[off:off+4<<20], int64(at+off))
 	}
 
-	if _, err := first.Client.StartFailback(ctx, api.DefaultGroup, api.FailbackStart{}); !errors.Is(err, api.ErrConflict) {
+	in := calls.ToGroup[api.FailbackStart]{Group: api.DefaultGroup}
+	if _, err := client.Do(ctx, first.Client, calls.StartFailback, in); !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("a failback at the gateway that has the group: %v, want a conflict", err)
 	}
 
@@ -49,7 +52,7 @@ func TestFailbackFollows(t *testing.T) {
 	weir(t, ctx, second, "wait", "v")
 
 	before := travelled(t, ctx, first)
-	startGroupFailback(t, ctx, first)
+	startDirectFailback(t, ctx, first)
 	f := failbackAfter(t, ctx, first, 1)
 	cost := travelled(t, ctx, first) - before
 	t.Logf("the first round: %+v; %.0f bytes on the wire for %d that differed", f, cost, scribble+len(change))
@@ -100,8 +103,8 @@ func TestFailbackFollows(t *testing.T) {
 	}
 }
 
-// TestFailbackIsStopped cancels a failback that the REST API has started, and then fails back from
-// a gateway that no longer runs.
+// TestFailbackIsStopped cancels a direct failback, then fails back from a gateway that no longer
+// runs.
 //
 //weir:extra
 func TestFailbackIsStopped(t *testing.T) {
@@ -116,9 +119,11 @@ func TestFailbackIsStopped(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	write(t, second, pattern(2, 1<<20), 0)
 	weir(t, ctx, second, "wait", "v")
-	startGroupFailback(t, ctx, first)
+	startDirectFailback(t, ctx, first)
 	failbackAfter(t, ctx, first, 1)
+	weir(t, ctx, first, "failback", "v", "--status")
 	weir(t, ctx, first, "failback", "v", "--cancel")
+	declined(t, ctx, first, 4, "failback", "v", "--status")
 
 	if _, err := os.Stat(filepath.Join(first.Data, "groups", "main.restoring")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("what was filled is left: %v", err)
@@ -178,16 +183,17 @@ func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int6
 	return 300<<10 + 4096
 }
 
-// startGroupFailback starts the failback of the group main through the REST API. The gateway then
+// startDirectFailback starts a direct failback of the group main through the REST API. The gateway then
 // keeps itself up to date, and takes the group when it is handed over.
-func startGroupFailback(t *testing.T, ctx context.Context, d *harness.Daemon) {
+func startDirectFailback(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	t.Helper()
-	if _, err := d.Client.StartFailback(ctx, api.DefaultGroup, api.FailbackStart{}); err != nil {
+	in := calls.ToGroup[api.FailbackStart]{Group: api.DefaultGroup}
+	if _, err := client.Do(ctx, d.Client, calls.StartFailback, in); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// handBack completes a failback that startGroupFailback has started. Unlike weir failback, the
+// handBack completes a failback that startDirectFailback has started. Unlike weir failback, the
 // handover does not wait for the hosts at away to detach. It returns the last state of the failback,
 // and the time from the start of the handover until home replicates the group.
 func handBack(t *testing.T, ctx context.Context, away, home *harness.Daemon) (api.Failback, time.Duration) {
@@ -245,7 +251,7 @@ func restarted(t *testing.T, ctx context.Context, d *harness.Daemon) *harness.Da
 // holdsWrites checks that each block of the volume holds its newest acknowledged write.
 func holdsWrites(t *testing.T, d *harness.Daemon, acked uint64) {
 	t.Helper()
-	c, err := client.Dial(d.Addresses.NBD, "v")
+	c, err := nbdclient.Dial(d.Addresses.NBD, "v")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -122,7 +122,7 @@ func TestPostgresReturns(t *testing.T) {
 	})
 
 	weir(t, ctx, first, "session", "forget", "v") // it did not log out
-	startGroupFailback(t, ctx, first)
+	startDirectFailback(t, ctx, first)
 	last, downtime := handBack(t, ctx, second, first)
 	stage("it is back")
 	out, err := image.Run(ctx, guest.Config{
