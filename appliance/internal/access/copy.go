@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -30,13 +29,13 @@ type origin struct {
 // OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by
 // Key. A volume for which it has no rules is open and shared, because it may hold a cluster file
 // system.
-func OpenCopy(files durable.Files, dir string) (*Table, error) {
-	t, err := openTable(files, dir, recordfile.File.Read, recordfile.File.WritePlain) // a node can go back to release 0.2.0
+func OpenCopy(files durable.Files, dir string, repaired func(text string)) (*Table, error) {
+	t, err := Open(files, dir, repaired)
 	if err != nil {
 		return nil, err
 	}
 	t.unset.Sharing = true
-	return t, t.loadDefaults()
+	return t, t.loadDefaults(repaired)
 }
 
 // Key returns the ID of a volume in a node's table. It includes the group, because gateways choose

@@ -2,12 +2,9 @@ package access
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -16,7 +13,7 @@ func TestCopiesAtANode(t *testing.T) {
 	key := Key(group, volume)
 
 	node := func() *Table { // reopened for each step: everything must survive a restart
-		table, err := OpenCopy(durable.Files{}, dir)
+		table, err := OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,8 +59,8 @@ func TestCopiesAtANode(t *testing.T) {
 	}
 }
 
-// Each new machine writes only its own volumes. Rules that are set later are in the file that older
-// releases read, and take precedence.
+// Each new machine writes only its own volumes. Rules that are set later are in the rules file, and
+// take precedence.
 func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
@@ -73,14 +70,9 @@ func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
 	}
 
 	for _, machines := range []int{2, 16} {
-		dir, written := t.TempDir(), 0
-		table, err := OpenCopy(durable.Files{}, dir)
+		dir := t.TempDir()
+		table, err := OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 		must(err)
-
-		table.write = func(f recordfile.File, files durable.Files, content any) error {
-			written += len(content.(fileJSON).Volumes)
-			return f.WritePlain(files, content)
-		}
 
 		var group ident.UUID
 		send := func(volume byte, r Rules) {
@@ -92,31 +84,30 @@ func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
 			must(err)
 		}
 
+		written := 0
+		table.AfterStore = func() { written++ }
 		for range machines {
 			group = ident.NewUUID()
 			send(1, Rules{})
 			send(1, Rules{})
 		}
 
-		if written != machines {
-			t.Errorf("%d machines have caused %d records to be written", machines, written)
+		last, err := load(table.defaultsOf(group), durable.Files{}, table.key, nil)
+		must(err)
+		if written != machines || len(last) != 1 || !Missing(dir) {
+			t.Errorf("%d machines have caused %d writes, the last one of %d volumes", machines, written, len(last))
 		}
 
 		send(2, Rules{})
 		send(2, Rules{ReadOnly: true, Revision: 1})
-		table, err = OpenCopy(durable.Files{}, dir)
+		table, err = OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 		must(err)
-		old, err := load(rulesIn(dir), recordfile.File.Read, table.key)
+		old, err := load(rulesIn(dir), durable.Files{}, table.key, nil)
 		must(err)
 
 		unset, set := Key(group, ident.UUID{1}), Key(group, ident.UUID{2})
 		if len(table.Volumes()) != machines+1 || table.Rules(unset).Sharing || !table.Rules(set).ReadOnly || len(old) != 1 || !old[set].rules.ReadOnly {
 			t.Errorf("after a restart: %+v; in the rules file: %+v", table.Volumes(), old)
-		}
-
-		must(os.Truncate(filepath.Join(dir, defaultsDir, group.String()+".json"), 20))
-		if _, err := OpenCopy(durable.Files{}, dir); !errors.Is(err, ErrDamaged) {
-			t.Errorf("with a damaged file: %v", err)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// defaultsDir has a file for each group at a node, with the volumes whose rules were never set.
+// defaultsDir has a record for each group at a node, with the volumes whose rules were never set.
 // Nearly all volumes are of that kind, so a new machine does not rewrite the rules of the others.
-// Rules that were set stay in rulesFile, where older releases find them.
+// Rules that were set are in rulesFile.
 const defaultsDir = "defaults"
 
 // isDefault reports whether the record was copied from a gateway that has no rules for the volume,
@@ -23,19 +23,28 @@ func (rec record) isDefault() bool {
 	return !rec.from.Group.IsZero() && rec.from.Revision == 0 && rec.rules.Revision == 1 && rec.rules.open() && !rec.rules.ReadOnly
 }
 
+func (t *Table) defaultsOf(group ident.UUID) recordfile.File {
+	return recordfile.File(filepath.Join(t.dir, defaultsDir, group.String()+".json"))
+}
+
 // loadDefaults adds the volumes in defaultsDir that the rules file does not have.
-func (t *Table) loadDefaults() error {
-	dir := filepath.Join(t.dir, defaultsDir)
-	files, err := os.ReadDir(dir)
+func (t *Table) loadDefaults(repaired func(text string)) error {
+	files, err := os.ReadDir(filepath.Join(t.dir, defaultsDir))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("access rules: %w", err)
 	}
 
+	// Either file of a record may be the only one that is left.
+	groups := make(map[ident.UUID]bool)
 	for _, f := range files {
-		if _, err := ident.ParseUUID(strings.TrimSuffix(f.Name(), ".json")); err != nil {
-			continue // a temporary file
+		name := strings.TrimSuffix(f.Name(), recordfile.BackupSuffix)
+		if group, err := ident.ParseUUID(strings.TrimSuffix(name, ".json")); err == nil { // other files are temporary
+			groups[group] = true
 		}
-		records, err := load(recordfile.File(filepath.Join(dir, f.Name())), recordfile.File.Read, t.key)
+	}
+
+	for group := range groups {
+		records, err := load(t.defaultsOf(group), t.files, t.key, repaired)
 		if err != nil {
 			return err
 		}
@@ -48,8 +57,7 @@ func (t *Table) loadDefaults() error {
 
 // writeDefaultsLocked is like writeLocked for new volumes of a group whose rules were never set.
 func (t *Table) writeDefaultsLocked(group ident.UUID, records map[ident.UUID]record) error {
-	dir := filepath.Join(t.dir, defaultsDir)
-	if err := t.files.MkdirAll(dir); err != nil {
+	if err := t.files.MkdirAll(filepath.Join(t.dir, defaultsDir)); err != nil {
 		return fmt.Errorf("access rules: %w", err)
 	}
 
@@ -60,7 +68,7 @@ func (t *Table) writeDefaultsLocked(group ident.UUID, records map[ident.UUID]rec
 		}
 	}
 
-	if err := t.save(recordfile.File(filepath.Join(dir, group.String()+".json")), next); err != nil {
+	if err := t.save(t.defaultsOf(group), next); err != nil {
 		return err
 	}
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -29,7 +30,7 @@ func installDefaults(t *testing.T) (dir, path string, content []byte) {
 
 func TestDefaultsFormat(t *testing.T) {
 	dir, _, _ := installDefaults(t)
-	table, err := OpenCopy(durable.Files{}, dir)
+	table, err := OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,8 +40,8 @@ func TestDefaultsFormat(t *testing.T) {
 	}
 }
 
-// A damaged file is refused. If the damage leaves it valid, the rules are right once the gateway
-// has sent them again.
+// A damaged file without a checksum is refused. If the damage leaves it valid, the rules are right
+// once the gateway has sent them again.
 func TestDefaultsDamageSweep(t *testing.T) {
 	dir, path, content := installDefaults(t)
 	for i := range content {
@@ -48,11 +49,11 @@ func TestDefaultsDamageSweep(t *testing.T) {
 		flipped[i] ^= 1
 
 		for _, damaged := range [][]byte{flipped, content[:i]} {
-			if err := os.WriteFile(path, damaged, 0o600); err != nil {
+			if err := errors.Join(os.RemoveAll(path+recordfile.BackupSuffix), os.WriteFile(path, damaged, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 
-			table, err := OpenCopy(durable.Files{}, dir)
+			table, err := OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 			if errors.Is(err, ErrDamaged) {
 				continue
 			}

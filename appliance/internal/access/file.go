@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
@@ -67,9 +68,9 @@ func Missing(dir string) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// load calls read, and decodes the rules at path.
-func load(path recordfile.File, read func(recordfile.File) ([]byte, error), key cipher.AEAD) (map[ident.UUID]record, error) {
-	b, err := read(path)
+// load decodes the rules at path, and repairs one damaged file of that record from the other.
+func load(path recordfile.File, files durable.Files, key cipher.AEAD, repaired func(text string)) (map[ident.UUID]record, error) {
+	b, err := path.Load(files, repaired)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return map[ident.UUID]record{}, nil
@@ -167,7 +168,7 @@ func (t *Table) save(file recordfile.File, records map[ident.UUID]record) error 
 		f.Volumes = append(f.Volumes, v)
 	}
 
-	if err := t.write(file, t.files, f); err != nil {
+	if err := file.Write(t.files, f); err != nil {
 		return fmt.Errorf("access rules: %w", err)
 	}
 	if t.AfterStore != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/durable"
@@ -79,7 +80,7 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if tc.file == rulesFile { // without a checksum and a backup, as at a node
+		if tc.file == rulesFile { // without a checksum and a backup, as an operator or an earlier release writes it
 			b, err = rulesIn(dir).Read()
 			err = errors.Join(err, rulesIn(dir).Remove(durable.Files{}))
 		}
@@ -93,18 +94,94 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// A node writes its rules as release 0.2.0 does, which refuses unknown fields.
-func TestRulesOfNodeStayPlain(t *testing.T) {
+// A node repairs either file of its rules from the other, and reports that. It refuses to open the
+// rules if both files are damaged.
+func TestDamageAtANode(t *testing.T) {
+	group, unset, restricted := ident.UUID{1}, ident.UUID{2}, ident.UUID{3}
+	damages := map[string]func(path string) error{
+		"cut":     func(path string) error { return os.Truncate(path, 20) },
+		"deleted": os.Remove,
+		"changed": func(path string) error { // it remains valid JSON
+			b, err := os.ReadFile(path)
+			return errors.Join(err, os.WriteFile(path, bytes.Replace(b, []byte(`"revision": 1`), []byte(`"revision": 3`), 1), 0o600))
+		},
+	}
+
+	for name, damage := range damages {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			dir := t.TempDir()
+			table, err := OpenCopy(durable.Files{}, dir, nil)
+			must(err)
+			for _, v := range []Volume{
+				{ID: unset, Name: "unset"},
+				{ID: restricted, Name: "restricted", Rules: Rules{Hosts: []Entry{{Name: "192.0.2.1"}}, Revision: 1}},
+			} {
+				_, _, err := table.copyRules(group, ident.UUID{4}, []Volume{v})
+				must(err)
+			}
+
+			// The second file of each record is damaged last, so it can be repaired only if the
+			// first one was.
+			rules, defaults := string(rulesIn(dir)), string(table.defaultsOf(group))
+			for _, path := range []string{rules, defaults, rules + recordfile.BackupSuffix, defaults + recordfile.BackupSuffix} {
+				want, err := os.ReadFile(path)
+				must(err)
+				must(damage(path))
+
+				reported := false
+				again, err := OpenCopy(durable.Files{}, dir, func(string) { reported = true })
+				must(err)
+				if !reflect.DeepEqual(again.Volumes(), table.Volumes()) {
+					t.Errorf("%s: the rules are %+v, want %+v", path, again.Volumes(), table.Volumes())
+				}
+				if got, err := os.ReadFile(path); !bytes.Equal(got, want) {
+					t.Errorf("%s was not repaired: %v", path, err)
+				}
+
+				asAfterACrash := name == "deleted" && strings.HasSuffix(path, recordfile.BackupSuffix)
+				if reported == asAfterACrash {
+					t.Errorf("%s: reported is %v", path, reported)
+				}
+			}
+
+			for _, path := range []string{defaults, rules} {
+				must(damage(path))
+				must(damages["changed"](path + recordfile.BackupSuffix))
+				if _, err := OpenCopy(durable.Files{}, dir, nil); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
+					t.Errorf("with both files of %s damaged: %v", path, err)
+				}
+			}
+		})
+	}
+}
+
+// Release 0.8.0 replaces a node's record by a plain file. That file counts, and becomes a record.
+func TestPlainRulesOfANode(t *testing.T) {
 	dir := t.TempDir()
-	table, err := OpenCopy(durable.Files{}, dir)
-	if err != nil {
+	path := string(rulesIn(dir))
+	plain := `{"version":1,"volumes":[{"id":"` + web.String() + `","name":"web","read_only":true,"revision":3}]}`
+	if err := os.WriteFile(path, []byte(plain), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := table.Set(t.Context(), web, "web", fullRules()); err != nil {
-		t.Fatal(err)
-	}
-	if records, err := load(rulesIn(dir), func(f recordfile.File) ([]byte, error) { return os.ReadFile(string(f)) }, table.key); len(records) != 1 {
-		t.Errorf("%d volumes have rules, want 1: %v", len(records), err)
+
+	for _, source := range []string{"the plain file", "the second copy"} {
+		table, err := OpenCopy(durable.Files{}, dir, func(string) {})
+		if err != nil {
+			t.Fatalf("%s: %v", source, err)
+		}
+		if r := table.Rules(web); !r.ReadOnly || r.Revision != 3 {
+			t.Errorf("%s gives the rules %+v", source, r)
+		}
+		if err := os.Truncate(path, 0); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -154,7 +231,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 
-		again, err := load(rulesIn(table.dir), recordfile.File.Read, table.key)
+		again, err := load(rulesIn(table.dir), durable.Files{}, table.key, nil)
 		if err != nil || len(again) != len(records) {
 			t.Fatalf("read again: %d volumes, %v; want %d", len(again), err, len(records))
 		}

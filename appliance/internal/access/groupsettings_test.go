@@ -24,7 +24,7 @@ func TestGroupSettingsAtNode(t *testing.T) {
 	group, gateway := ident.UUID{7}, ident.UUID{8}
 
 	reopen := func() *Table {
-		table, err := OpenCopy(durable.Files{}, dir)
+		table, err := OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestAdoptKeepsLaterChanges(t *testing.T) {
 // that may have newer ones. The gateway that does write to the group repairs that file.
 func TestOutdatedRulesAreNotStored(t *testing.T) {
 	group, gateway := ident.UUID{7}, ident.UUID{8}
-	table, err := OpenCopy(durable.Files{}, t.TempDir())
+	table, err := OpenCopy(durable.Files{}, t.TempDir(), func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -83,8 +83,7 @@ type idleJSON struct {
 	Logins []idleLogin `json:"logins"`
 }
 
-// idleFile is separate from the record of attachments, whose readers in earlier releases refuse
-// unknown fields.
+// idleFile returns the record of the initiators that have logged in without writing.
 func (a *attachments) idleFile() recordfile.File {
 	return recordfile.File(filepath.Join(filepath.Dir(string(a.file)), "idle-logins.json"))
 }

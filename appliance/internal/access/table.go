@@ -14,7 +14,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/target/shell"
@@ -43,7 +42,6 @@ type Table struct {
 	files durable.Files
 	dir   string
 	key   cipher.AEAD
-	write func(recordfile.File, durable.Files, any) error
 	leave time.Duration
 	unset Rules // default for a volume without rules
 
@@ -110,10 +108,6 @@ func (p *Session) ReadOnly() bool { return p.Reader }
 // if the rules cannot be decoded. repaired receives a message about each damaged file whose content
 // was not lost.
 func Open(files durable.Files, dir string, repaired func(text string)) (*Table, error) {
-	return openTable(files, dir, func(f recordfile.File) ([]byte, error) { return f.Load(files, repaired) }, recordfile.File.Write)
-}
-
-func openTable(files durable.Files, dir string, read func(recordfile.File) ([]byte, error), write func(recordfile.File, durable.Files, any) error) (*Table, error) {
 	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("access rules: %w", err)
 	}
@@ -121,7 +115,7 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 	key, err := openKey(files, dir)
 	var records map[ident.UUID]record
 	if err == nil {
-		records, err = load(rulesIn(dir), read, key)
+		records, err = load(rulesIn(dir), files, key, repaired)
 	}
 
 	if errors.Is(err, ErrKey) || errors.Is(err, ErrDamaged) {
@@ -134,7 +128,7 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 		return nil, err
 	}
 
-	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
+	t := &Table{files: files, dir: dir, key: key, leave: detachTimeout}
 	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved = make(map[ident.UUID]string)

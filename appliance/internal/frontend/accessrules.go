@@ -191,7 +191,7 @@ func NewNodeAccess(s *Servers) raftstore.CloneAccess { return nodeAccess{s} }
 // openNodeAccess opens a provider node's copy of the access rules that gateways have sent.
 func openNodeAccess(s *daemon.Process) (*access.Table, error) {
 	dir := filepath.Join(s.Config.Data, "access")
-	table, err := access.OpenCopy(s.Files, dir)
+	table, err := access.OpenCopy(s.Files, dir, func(text string) { s.Event("warning", "provider.repaired", text) })
 	if err != nil {
 		return nil, api.Advise(err, "move the directory %s away and start again; clones are open to all hosts until their gateways have sent the rules again", dir)
 	}

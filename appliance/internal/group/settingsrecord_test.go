@@ -93,7 +93,7 @@ func TestStoredSettingsOpen(t *testing.T) {
 
 	dir := t.TempDir()
 	must(os.CopyFS(dir, os.DirFS("testdata/settings")))
-	table, err := access.OpenCopy(durable.Files{}, dir)
+	table, err := access.OpenCopy(durable.Files{}, dir, func(text string) { t.Error(text) })
 	must(err)
 	files, err := os.ReadDir(filepath.Join(dir, "groups"))
 	must(err)

@@ -1,4 +1,4 @@
-// Package recordfile stores a JSON object so that it survives damage to any one file. A gateway
+// Package recordfile stores a JSON object so that it survives damage to any one file. A daemon
 // uses it for the records whose loss or change would put data at risk, such as the record of an
 // unfinished revert. docs/formats/README.md specifies the format.
 //

@@ -192,15 +192,6 @@ func (f File) store(files durable.Files, object []byte, generation uint64) error
 
 func (f File) storeBackup(files durable.Files, b []byte) error { return files.Replace(f.backup(), b) }
 
-// WritePlain is like Write, but stores neither a checksum nor a backup, so that earlier releases
-// can read the file.
-func (f File) WritePlain(files durable.Files, v any) error {
-	if err := files.Remove(f.backup()); err != nil {
-		return err
-	}
-	return files.ReplaceJSON(string(f), v)
-}
-
 // Remove durably removes the record, if there is one. After an error or a crash, the record is
 // either unchanged or removed.
 func (f File) Remove(files durable.Files) error {
