@@ -274,7 +274,6 @@ func TestJournalRule(t *testing.T) {
 	wants(t, rule(), "a journal of 24 hours")
 	wants(t, rule("--keep-last", "0"), "keeps every point, and named")
 	wants(t, rule("--default"), "a journal of 24 hours")
-	wants(t, weir(t, ctx, d, "status", "--json"), `"oldest_release": "0.6.0"`)
 	rule("--keep-last", "0")
 	wants(t, rule("--keep-journal", "7d"), "keeps every point, a journal of 7 days")
 	wants(t, rule("--keep-daily", "3", "--keep-journal", "90m"), "keeps 1 last, 3 daily, a journal of 90 minutes")
@@ -282,10 +281,6 @@ func TestJournalRule(t *testing.T) {
 	wants(t, declined(t, ctx, d, 2, "snapshot", "retention", "v", "--keep-journal", "31d"), "between 0 and 30d")
 	weir(t, ctx, d, "cluster", "defaults", "--keep-weekly", "2")
 	wants(t, weir(t, ctx, d, "cluster", "defaults", "--keep-journal", "2d"), "1 last, 2 weekly, a journal of 2 days")
-
-	testenv.Until(t, "the status names the release of the journal", func() bool {
-		return strings.Contains(weir(t, ctx, d, "status", "--json"), `"oldest_release": "0.7.0"`)
-	})
 
 	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
 	weir(t, ctx, d, "snapshot", "create", "v@earlier")
@@ -334,4 +329,16 @@ func (m *journalModel) compareNamed(d *harness.Daemon, name string, want journal
 	if !bytes.Equal(got, want.content) {
 		m.t.Errorf("snapshot %s does not have the second %s", name, want.text())
 	}
+}
+
+// A cluster that was started with keep_last has a default rule without a journal. Until an operator
+// sets a default, --default gives a group the built-in rule, which must include its journal.
+func TestDefaultRuleKeepsTheJournal(t *testing.T) {
+	ctx := testContext(t, 3*time.Minute)
+	d := start(t, ctx, upSpec(t, "--volume", "v:1M", "--keep-last", "10"))
+	weir(t, ctx, d, "wait", "v")
+	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "10", "--keep-journal", "24h")
+
+	weir(t, ctx, d, "snapshot", "retention", "v", "--default")
+	wants(t, weir(t, ctx, d, "snapshot", "retention", "v"), "9 daily, a journal of 24 hours")
 }

@@ -53,12 +53,6 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 
 		rule := describe.RetentionRule(r)
 		plan, err := s.retentionPlan(ctx, id, name, rule, in.DryRun)
-		if err == nil && plan.Retention.Counts() != r.Counts() { // the leader would keep fewer points than requested
-			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support minutely retention", rpc.ErrTooOld))
-		}
-		if err == nil && plan.Retention.JournalSeconds < r.JournalSeconds { // the minimum retention may ask for a longer one
-			return api.RetentionPlan{}, apierr.FromCluster(errNoJournal)
-		}
 		if seen, _, _ := s.cluster.LatestOf(id); seen.GetKept().GetLockDays() == 0 {
 			plan.Locked = seen.GetKept().GetLockedPoints()
 		}
@@ -99,19 +93,20 @@ func (s *Policies) journalRemovedBy(ctx context.Context, id ident.GroupID, rule 
 }
 
 // requestedRule returns the rule of a request, and whether it follows the default. Until an
-// operator sets a default, a request for it gets the rule of one week, even if the cluster was
-// started with keep_last. That rule has no journal, because a journal in a group's own rule
-// prevents going back to release 0.6.0.
+// operator sets a default, a request for it gets the built-in rule, even if the cluster was started
+// with keep_last.
 func (s *Policies) requestedRule(ctx context.Context, in api.RetentionSet) (_ api.Retention, follows bool, _ error) {
 	if !in.Default {
 		r, err := completeRule(in.Retention)
 		return r, false, err
 	}
+
 	st, err := s.cluster.Refresh(ctx)
-	if r := describe.Retention(st.GetDefaults().GetRule()); st.GetDefaults().GetRuleChosen() || r.Counts() == DefaultRetention() {
-		return r, true, nil
+	ofCluster, builtIn := describe.Retention(st.GetDefaults().GetRule()), DefaultRetention()
+	if st.GetDefaults().GetRuleChosen() || ofCluster.Counts() == builtIn.Counts() {
+		return ofCluster, true, nil
 	}
-	return DefaultRetention(), false, err
+	return builtIn, false, err
 }
 
 func (s *Policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {
@@ -185,8 +180,8 @@ func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name str
 	return out, nil
 }
 
-// DefaultRetention returns the retention policy that covers one week, without its journal.
-func DefaultRetention() api.Retention { return describe.Retention(raftstore.DefaultRule()).Counts() }
+// DefaultRetention returns the built-in retention policy, which covers one week and has a journal.
+func DefaultRetention() api.Retention { return describe.Retention(raftstore.DefaultRule()) }
 
 // retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every
 // node, and the group's gateway, report a change that was made elsewhere.
