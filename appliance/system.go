@@ -242,7 +242,6 @@ func (s *System) start(ctx context.Context, l restartState) error {
 	}
 
 	s.cluster.OnPoll(s.policies.QuotaWatcher())
-	s.cluster.OnPoll(s.cluster.RecordOldestRelease)
 	s.renewals.RunInBackground(s.cluster.Conn, s.groups.ApplyModes)
 	s.membership.CheckReplicas()
 

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"strings"
@@ -13,15 +12,8 @@ import (
 // Makefile name the same one.
 const release = "0.9.0"
 
-// OldestRelease is the oldest release that can open the data of this build, as long as its cluster
-// has not used the journal.
+// OldestRelease is the oldest release that can open the data of this build.
 const OldestRelease = daemon.OldestRelease
-
-// OldestReleaseBelow returns the oldest release that can open all data directories in dir.
-func OldestReleaseBelow(dir string) string {
-	directories, _ := filepath.Glob(filepath.Join(dir, "*")) // the pattern is valid
-	return daemon.OldestReleaseFor(directories...)
-}
 
 // archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds
 // without a repository.

@@ -2,14 +2,11 @@ package appliance
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"runtime/debug"
-	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/tests/testenv"
+	"github.com/weirstor/weir/tests/harness"
 )
 
 func TestVersionNamesTheCommit(t *testing.T) {
@@ -50,43 +47,9 @@ func TestChangelogStartsWithThisVersion(t *testing.T) {
 	}
 }
 
-func TestUsedJournalRaisesTheOldestRelease(t *testing.T) {
+func TestOldestReleaseIsTheOneThatTestsGoBackTo(t *testing.T) {
 	t.Parallel()
-	testenv.Need(t, "dpkg")
-	root := t.TempDir()
-	data := filepath.Join(root, "var/lib/weir/provider")
-	if err := os.MkdirAll(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if got := OldestReleaseBelow(filepath.Dir(data)); got != OldestRelease {
-		t.Errorf("without the marker, the oldest release is %s", got)
-	}
-	if err := os.WriteFile(filepath.Join(data, "needs-0.7.0"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	prerm := exec.CommandContext(t.Context(), "sh", "package/deb/prerm", "upgrade", "0.6.0")
-	prerm.Env = append(os.Environ(), "DPKG_ROOT="+root)
-	out, err := prerm.CombinedOutput()
-	if got := OldestReleaseBelow(filepath.Dir(data)); got != "0.7.0" || err != nil || !strings.Contains(string(out), "Install release 0.7.0") {
-		t.Errorf("with the marker, the oldest release is %s, and the package says %q, %v", got, out, err)
-	}
-}
-
-func TestPackageWarnsOfAReleaseThatCannotOpenTheData(t *testing.T) {
-	t.Parallel()
-	testenv.Need(t, "dpkg")
-
-	for version, wantWarning := range map[string]bool{
-		release:                false,
-		OldestRelease:          false,
-		OldestRelease + "~rc1": true,
-		"0.5.0":                true,
-	} {
-		out, err := exec.CommandContext(t.Context(), "sh", "package/deb/prerm", "upgrade", version).CombinedOutput()
-		warned := strings.Contains(string(out), "Install release "+OldestRelease)
-		if err != nil || warned != wantWarning {
-			t.Errorf("change to %s: %q, %v; want a warning: %v", version, out, err, wantWarning)
-		}
+	if want := harness.NewestRelease().Version; OldestRelease != want {
+		t.Errorf("OldestRelease is %s, want %s", OldestRelease, want)
 	}
 }

@@ -41,12 +41,7 @@ func (f files) write(j *api.Job) error {
 	if err != nil {
 		return err
 	}
-	stored := *j
-	if j.Progress != nil { // release 0.6.0 refuses a file with a note
-		stored.Progress = new(*j.Progress)
-		stored.Progress.Note = ""
-	}
-	return f.disk.ReplaceJSON(f.path(id), record{fileVersion, stored})
+	return f.disk.ReplaceJSON(f.path(id), record{fileVersion, *j})
 }
 
 func (f files) remove(id uint64) error {

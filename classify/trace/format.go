@@ -71,8 +71,7 @@ type FirstCopy struct {
 	Wire int64 `json:"wire_bytes"` // compressed
 }
 
-// appendix is a second object on the end line. Releases before 0.7.0 refuse unknown keys, but read
-// only the first object of a line.
+// appendix is a second object on the end line.
 type appendix struct {
 	FirstCopy *FirstCopy `json:"first_copy"`
 }

@@ -43,7 +43,6 @@ type Disk struct {
 	closed  bool          // set by Close; prevents reopening
 	created bool
 	side    *sidecar  // nil until the disk is adopted
-	unsaved *sidecar  // equals side while its file names an earlier point; see skipTo
 	began   time.Time // start time of the latest Follow
 	// needsFullCheck is set if another program may have written to the disk, even in blocks that no
 	// change would check. The whole disk is compared before it is reported as clean again.
@@ -159,7 +158,6 @@ func (d *Disk) Close() error {
 	d.work.Lock()
 	defer d.work.Unlock()
 	d.closed = true
-	d.saveSkipped()
 	return errors.Join(d.undoPrefill(false), d.disconnect())
 }
 

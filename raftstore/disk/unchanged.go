@@ -6,7 +6,7 @@ import (
 )
 
 // A point that does not change the volume is recorded only in memory, so an idle volume causes no
-// writes. After a crash, the sidecar names an earlier point with the same content, which may have
+// writes. After a restart, the sidecar names an earlier point with the same content, which may have
 // been deleted.
 
 // SuccessorFunc returns a later point at which the volume v has the given size and state hash, if
@@ -23,20 +23,9 @@ func (d *Disk) skipTo(to Content) bool {
 		seen != d.watch.seen || d.watch.touched() || d.followCtx.Err() != nil {
 		return false
 	}
-	d.side.From, d.unsaved = markOf(to), d.side
+	d.side.From = markOf(to)
 	d.clean()
 	return true
-}
-
-// saveSkipped stores the point that skipTo has reached, because releases before 0.4.0 do not look
-// for a successor.
-func (d *Disk) saveSkipped() {
-	if d.backing == nil || d.side == nil || d.side != d.unsaved || d.backing.moved() {
-		return
-	}
-	if err := d.records.store(d.side); err != nil {
-		d.opt.Logger.Warn("the sidecar still names an earlier point with the same content", "err", err)
-	}
 }
 
 // loadSidecar is like records.load, but replaces the deleted point of a clean disk with its
@@ -52,7 +41,6 @@ func (d *Disk) loadSidecar() (*sidecar, error) {
 	from.Point, from.Number, err = d.opt.Successor(from.Point, from.Number, side.Volume, from.Size, from.State)
 
 	if from.Point != stored {
-		d.unsaved = side
 		d.needsFullCheck = d.needsFullCheck || from.State == leaf.State{} // release 0.1.0 stores zero for any content
 	}
 

@@ -91,9 +91,6 @@ func TestReleasedJournal(t *testing.T) {
 
 	weir(t, s.ctx, home, "scrub")
 	s.checkServed(standby, "old", servedOld)
-	for _, daemon := range []*harness.Daemon{node, home} {
-		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "0.7.0"`)
-	}
 
 	// The released packs and journal suffice without the index and the standby disks.
 	if err := errors.Join(home.Stop(), standby.Stop(), node.Stop()); err != nil {

@@ -114,8 +114,7 @@ func decode(b []byte) (Settings, error) {
 	return s, nil
 }
 
-// cardsFile is the entry of Files in which the saved settings keep Cards. After a rollback, an
-// earlier release would refuse an unknown key, but it accepts any file.
+// cardsFile is the entry of Files in which the saved settings keep Cards.
 const cardsFile = "appliance-network-cards.yaml"
 
 // Parse reads settings as Encode writes them.
@@ -139,7 +138,7 @@ func Parse(b []byte) (Settings, error) {
 	return s, s.check()
 }
 
-// Encode returns the settings in their stored form, which all releases can read.
+// Encode returns the settings in their stored form.
 func (s *Settings) Encode() ([]byte, error) {
 	if len(s.Cards) == 0 {
 		return yaml.Marshal(s)

@@ -17,7 +17,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -161,17 +160,6 @@ func (c *Client) notifyObservers() {
 	c.mu.Unlock()
 	for _, f := range seen {
 		f()
-	}
-}
-
-// RecordOldestRelease marks the data directory of a node once the cached status shows that its
-// cluster has used the journal.
-func (c *Client) RecordOldestRelease() {
-	if st, _, _ := c.Latest(); c.LocalNode == nil || st.GetLevel() < meta.LevelJournal {
-		return
-	}
-	if err := c.proc.MarkJournalUsed(); err != nil {
-		c.proc.Log.Debug("the oldest release that can open the data was not recorded; retrying", "err", err)
 	}
 }
 

@@ -261,7 +261,7 @@ func (s *Overview) gatherStatus() api.Status {
 		Alerts:        s.alerts.firing(),
 		Pair:          s.Pair(),
 		Appliance:     s.proc.OnAppliance(),
-		OldestRelease: daemon.OldestReleaseFor(s.proc.Config.Data),
+		OldestRelease: daemon.OldestRelease,
 	}
 
 	if s.proc.Secondary != nil && st.Pair != nil && len(st.Pair.Members) > 0 { // it has started nothing but its admin port

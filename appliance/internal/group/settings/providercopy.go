@@ -78,11 +78,6 @@ func (c *ProviderCopy) Sync(ctx context.Context) {
 }
 
 func (c *ProviderCopy) save(now AtProvider) error {
-	if now.Retention != nil && now.Retention.JournalSeconds > 0 { // release 0.6.0 refuses a record with a journal
-		if err := c.g.Proc.MarkJournalUsed(); err != nil {
-			return err
-		}
-	}
 	return c.opt.Store.Change(func(f *AtProvider) {
 		if !f.Lost {
 			*f = now
