@@ -28,8 +28,8 @@ FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
 # Where the image is built.
 IMAGE         ?= build/image
 
-# The version and timestamp of images and packages.
-VERSION       ?= 0.9.0
+# The version and timestamp of images and packages. A suffix such as +1 marks a rebuild of the same release.
+VERSION       ?= 0.9.0$(VERSION_SUFFIX)
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
