@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Programs written against any release keep working: its routes, parameters, fields and their
-// values all still exist.
+// Programs written against the newest release keep working: its routes, parameters, fields and
+// their values all still exist.
 func TestReleasedAPI(t *testing.T) {
 	now := statementsOf(t, "openapi.json")
 	documents, err := filepath.Glob("testdata/openapi-*.json.gz")
@@ -25,9 +25,7 @@ func TestReleasedAPI(t *testing.T) {
 
 	for _, document := range documents {
 		for s := range statementsOf(t, document) {
-			// Some releases describe an embedded struct as a property without a name, which no
-			// message has.
-			if !now[s] && !strings.Contains(s, " properties  ") && !strings.HasSuffix(s, " required = ") {
+			if !now[s] {
 				t.Errorf("%s: gone: %s", document, s)
 			}
 		}

@@ -44,7 +44,7 @@ jobs:
 
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the compatibility tests build earlier releases from the history
+          fetch-depth: 0 # the compatibility tests build the newest release from the history
           persist-credentials: false
 
       - uses: actions/setup-go@v7

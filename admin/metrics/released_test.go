@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Each metric of each release still has its name, its type and exactly its labels. A release's list
+// Each metric of the newest release still has its name, its type and exactly its labels. The list
 // is the first three columns of the table in its docs/metrics.md, which TestMetricsPage compares
 // with the endpoint.
 func TestReleasedMetrics(t *testing.T) {
@@ -35,19 +35,10 @@ func TestReleasedMetrics(t *testing.T) {
 	}
 }
 
-// Queries written for 0.1.0 find a failed disk as disk_conflict, and groups and volumes by their
-// plain names.
+// Queries can find groups and volumes by their plain names.
 func TestReleasedLabelValues(t *testing.T) {
 	t.Parallel()
-	st := api.Status{
-		Role: api.RoleProvider,
-		Alerts: []api.Alert{
-			{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/a", Level: "error"},
-			{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/b", Level: "error"},
-			{Rule: "disk_conflict", Subject: "/b", Level: "error"},
-		},
-	}
-
+	st := api.Status{Role: api.RoleProvider}
 	for _, gateway := range []string{"gw1", "gw2"} {
 		st.Groups = append(st.Groups, api.Group{ID: gateway, Name: "main", Gateway: &api.GatewayContact{Name: gateway}})
 		st.Volumes = append(st.Volumes, api.Volume{Name: "web", GroupID: gateway})
@@ -55,9 +46,6 @@ func TestReleasedLabelValues(t *testing.T) {
 
 	text := string(exposed(t, st))
 	for _, series := range []string{
-		`weir_alert_firing{level="error",rule="disk_failed",subject="/a"}`,
-		`weir_alert_firing{level="error",rule="disk_conflict",subject="/a"}`,
-		`weir_alert_firing{level="error",rule="disk_conflict",subject="/b"}`,
 		`weir_point_committed{group="gw1/main"}`,
 		`weir_group_name_info{group="gw1/main",name="main"}`,
 		`weir_volume_size_bytes{volume="gw2/main/web"}`,

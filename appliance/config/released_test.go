@@ -15,8 +15,8 @@ import (
 
 var writeKeys = flag.String("write-keys", "", "record the configuration keys as those of release `VERSION`")
 
-// A daemon refuses a file with an unknown key, so every released key must remain, with the same
-// kind of value.
+// A daemon refuses a file with an unknown key, so every key of the newest release must remain, with
+// the same kind of value.
 func TestReleasedKeys(t *testing.T) {
 	now := keyLines("", reflect.TypeFor[Config]())
 	if slices.Sort(now); *writeKeys != "" {

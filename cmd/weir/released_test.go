@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// Scripts written against any release keep working: each of its commands still exists, with each of
-// its flags. A list has one line for each command, with the flags that its help shows.
+// Scripts written against the newest release keep working: each of its commands still exists, with
+// each of its flags. The list has one line for each command, with the flags that its help shows.
 func TestReleasedCommands(t *testing.T) {
 	lists, err := filepath.Glob("testdata/commands-*.list")
 	if err != nil || len(lists) == 0 {

@@ -1,7 +1,6 @@
 package iscsi_test
 
 import (
-	"net"
 	"testing"
 
 	"github.com/weirstor/weir/target/iscsi"
@@ -9,13 +8,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// The literals of both releases compile.
-var (
-	_ = iscsi.Attempt{Peer: &net.TCPAddr{}}
-	_ = iscsi.Attempt{Machine: iscsi.Machine{Peer: &net.TCPAddr{}, Alias: "host"}}
-)
-
-// The server fills in the address wherever a program of either release reads it.
+// The offered API has the address of the peer in two fields, and the server fills in both.
 func TestAttemptHasBothPeers(t *testing.T) {
 	p := &place{detached: make(chan struct{}, 1)}
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), func(*iscsi.TargetInfo) {}), iscsi.Options{Attach: p.attach})

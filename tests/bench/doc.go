@@ -31,7 +31,7 @@
 //	databases   sysbench on PostgreSQL and MariaDB on a volume: bytes against zstd on the same writes and on PostgreSQL's
 //	            streamed WAL, processor time and lag; also with compressed pages, a compressed WAL and a compressing file system
 //	journal     the same load on PostgreSQL for an hour; -cell is size (against the link, and an assembly), search (for a
-//	            deleted file), space (against keeping every point) or cost (the node against a release without a journal)
+//	            deleted file) or space (against keeping every point)
 //	migration   the time to move a running database over 20 Mbit/s, against QEMU's mirror through a compressing tunnel
 //	failback    space, link bytes and downtime of a volume's failback after a change of 64 MiB, at 1 and 10 GiB
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
@@ -27,8 +25,7 @@ const journalSeconds = 3570
 // measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes
 // on the link, and assembles one of the last seconds. Its case "search" compares the search for a
 // deleted file with that assembly. Its case "space" compares the journal with keeping every point,
-// for which it waits until the store is cold. Its case "cost" compares the node with that of a
-// release without a journal, while both have the same load at the same time.
+// for which it waits until the store is cold.
 func measureJournal(ctx context.Context, o options) (string, error) {
 	if !o.secondsGiven {
 		o.seconds, o.secondsGiven = journalSeconds, true
@@ -46,7 +43,7 @@ func measureJournal(ctx context.Context, o options) (string, error) {
 	for _, c := range []struct {
 		name    string
 		measure func(context.Context, options) ([][]string, error)
-	}{{"size", journalSize}, {"search", journalSearch}, {"space", journalSpace}, {"cost", journalCost}} {
+	}{{"size", journalSize}, {"search", journalSearch}, {"space", journalSpace}} {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
@@ -335,65 +332,4 @@ func directoryBytes(dir string) (total float64, err error) {
 		return err
 	})
 	return total, err
-}
-
-// nodeCost is what a node has used during the load.
-type nodeCost struct {
-	seconds float64 // of processor time
-	peakKiB float64
-}
-
-func journalCost(ctx context.Context, o options) ([][]string, error) {
-	released := o
-	var err error
-	if released.binary, err = harness.ReleaseWithoutJournal().Build(ctx, os.Stderr); err != nil {
-		return nil, err
-	}
-
-	var costs [2]nodeCost
-	ready := []chan struct{}{make(chan struct{}), make(chan struct{})}
-	both, ctx := errgroup.WithContext(ctx)
-	for i, o := range []options{o, released} {
-		both.Go(func() error {
-			return withProtectedPostgres(ctx, o, func(s databaseSites, db runningDatabase) (err error) {
-				close(ready[i])
-				select {
-				case <-ready[1-i]:
-				case <-ctx.Done():
-					return ctx.Err()
-				}
-				costs[i], err = measureNode(ctx, s, db, time.Duration(o.seconds)*time.Second)
-				return err
-			})
-		})
-	}
-
-	if err := both.Wait(); err != nil {
-		return nil, err
-	}
-
-	return [][]string{
-		{"the node's processor time ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].seconds/costs[1].seconds)},
-		{"the node's peak memory ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].peakKiB/costs[1].peakKiB)},
-	}, nil
-}
-
-func measureNode(ctx context.Context, s databaseSites, db runningDatabase, length time.Duration) (c nodeCost, err error) {
-	used, err := s.nodeTime(func() error {
-		_, err := runSysbench(ctx, s, db, length)
-		return err
-	})
-	if err != nil {
-		return c, err
-	}
-
-	c.seconds = used.Seconds()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.node.PID()))
-	if err != nil {
-		return c, err
-	}
-
-	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	_, err = fmt.Sscan(peak, &c.peakKiB)
-	return c, err
 }

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
 	"time"
-
-	"github.com/weirstor/weir/tests/harness"
 )
 
 // machine describes where, when and at which commit a table was measured.
@@ -34,11 +31,5 @@ func commit() string {
 	return "commit " + strings.TrimSpace(string(hash))
 }
 
-// releaseName is what the tables call the result of newestRelease.
+// releaseName is what the tables call harness.NewestRelease.
 const releaseName = "the newest release"
-
-// newestRelease returns the binary with which this tree is compared.
-func newestRelease(ctx context.Context) (string, error) {
-	releases := harness.Releases()
-	return releases[len(releases)-1].Build(ctx, os.Stderr)
-}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/harness"
 )
 
 // The load of the job "small-edits".
@@ -37,7 +38,7 @@ type editResult struct {
 // measureSmallEdits changes a few bytes in random pages of a full volume, as fast as the gateway
 // accepts them. It compares this tree with the newest release, both with default settings.
 func measureSmallEdits(ctx context.Context, o options) (string, error) {
-	released, err := newestRelease(ctx)
+	released, err := harness.NewestRelease().Build(ctx, os.Stderr)
 	if err != nil {
 		return "", err
 	}

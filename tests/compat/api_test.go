@@ -16,11 +16,10 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/tests/harness"
-	"github.com/weirstor/weir/tests/harness/releasetest"
 )
 
 var (
-	writeAPI = flag.String("write-api", "", "record the exported API as that of release `VERSION`")
+	writeAPI = flag.Bool("write-api", false, "record the offered API as that of the newest release")
 	source   = flag.String("source", "../..", "root of the source tree whose API is checked or recorded")
 )
 
@@ -29,9 +28,31 @@ const module = "github.com/weirstor/weir/"
 // public are the packages that docs/architecture.md offers to other programs.
 var public = []string{"target", "target/nbd", "target/iscsi", "target/nbd/client", "admin/api", "admin/calls", "admin/client"}
 
-// TestReleasedGoAPI checks that programs written against any release still compile. Like the api
-// directory of Go itself, testdata has a list for each release with one line for each feature that
-// the release added.
+// offeredByClient are the names in admin/client that a program needs to make any call.
+var offeredByClient = []string{"Options", "New", "Client", "Close", "Do"}
+
+// offered reports whether other programs may rely on a declaration or method of a public package.
+// The functions and methods of admin/api are mostly the wording of messages, and are not offered.
+func offered(o types.Object) bool {
+	if !o.Exported() {
+		return false
+	}
+	if o.Pkg() == nil { // the method of the built-in type error
+		return true
+	}
+
+	switch o.Pkg().Path() {
+	case module + "admin/api":
+		_, isFunc := o.(*types.Func)
+		return !isFunc
+	case module + "admin/client":
+		return slices.Contains(offeredByClient, o.Name())
+	}
+	return true
+}
+
+// TestReleasedGoAPI checks that programs written against the newest release still compile. Like the
+// api directory of Go itself, testdata has a list with one line for each feature.
 func TestReleasedGoAPI(t *testing.T) {
 	t.Parallel()
 	now := features{}
@@ -39,53 +60,44 @@ func TestReleasedGoAPI(t *testing.T) {
 		now.addPackage(pkg)
 	}
 
-	added := maps.Clone(now)
-	for _, r := range harness.Releases() {
-		file := "testdata/api-" + r.Version + ".list"
-		if r.Version == *writeAPI {
-			if err := os.WriteFile(file, []byte(strings.Join(slices.Sorted(maps.Keys(added)), "\n")+"\n"), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			return
-		}
-
-		text, err := os.ReadFile(file)
-		if err != nil {
+	file := "testdata/api-" + harness.NewestRelease().Version + ".list"
+	if *writeAPI {
+		if err := os.WriteFile(file, []byte(strings.Join(slices.Sorted(maps.Keys(now)), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
-		}
-
-		for line := range strings.Lines(string(text)) {
-			line = strings.TrimSpace(line)
-			delete(added, line)
-			if !now.has(line) {
-				t.Errorf("gone or changed since %s: %s", r.Version, line)
-			}
 		}
 	}
 
-	if *writeAPI != "" {
-		t.Errorf("harness.Releases does not list %s", *writeAPI)
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); !now.has(line) {
+			t.Errorf("gone or changed: %s", line)
+		}
 	}
 }
 
-// TestEveryReleaseIsRecorded checks that the tests which read all files of one kind do not miss a
-// release.
+// TestEveryReleaseIsRecorded guards the tests that read all files of one kind. They must find the
+// stored data of every release, and the interfaces of only the newest one.
 func TestEveryReleaseIsRecorded(t *testing.T) {
 	t.Parallel()
 	for _, r := range harness.Releases() {
-		for _, pattern := range []string{
-			"cmd/weir/testdata/commands-%s.list", "admin/testdata/openapi-%s.json.gz",
-			"admin/metrics/testdata/metrics-%s.list", "appliance/testdata/old/%s.tar.zst",
-		} {
-			if _, err := os.Stat(filepath.Join("../..", fmt.Sprintf(pattern, r.Version))); err != nil {
-				t.Error(err)
-			}
+		if _, err := os.Stat("../../appliance/testdata/old/" + r.Version + ".tar.zst"); err != nil {
+			t.Error(err)
 		}
 	}
 
-	for _, r := range releasetest.Since("0.4.0") {
-		if _, err := os.Stat("../../appliance/config/testdata/keys-" + r.Version + ".list"); err != nil {
-			t.Error(err)
+	for _, pattern := range []string{
+		"testdata/api-*.list",
+		"../../cmd/weir/testdata/commands-*.list",
+		"../../admin/testdata/openapi-*.json.gz",
+		"../../admin/metrics/testdata/metrics-*.list",
+		"../../appliance/config/testdata/keys-*.list",
+	} {
+		want := strings.Replace(pattern, "*", harness.NewestRelease().Version, 1)
+		if found, err := filepath.Glob(pattern); !slices.Equal(found, []string{want}) {
+			t.Errorf("found %q (%v), want only %s", found, err, want)
 		}
 	}
 }
@@ -143,7 +155,7 @@ func (f features) has(line string) bool {
 func (f features) addPackage(pkg *types.Package) {
 	w := walker{f, pkg}
 	for _, name := range pkg.Scope().Names() {
-		if !token.IsExported(name) {
+		if !offered(pkg.Scope().Lookup(name)) {
 			continue
 		}
 
@@ -201,7 +213,7 @@ func (w walker) addType(name string, t types.Type) {
 			if ofValue.Lookup(m.Pkg(), m.Name()) == nil {
 				receiver = "*" + name
 			}
-			if m.Exported() {
+			if offered(m) {
 				w.add("method %s.%s%s", receiver, m.Name(), w.signature(m.Signature()))
 			}
 		}

@@ -8,13 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// Release is a published version of Weir, with which this tree must stay compatible.
+// Release is a published version of Weir, whose stored data this tree must open.
 type Release struct {
 	Version string
 	Commit  string // full hash
@@ -35,10 +34,10 @@ func Releases() []Release {
 	}
 }
 
-// ReleaseWithoutJournal returns the last release whose nodes keep no journal.
-func ReleaseWithoutJournal() Release {
+// NewestRelease returns the only release whose programs must work together with this tree.
+func NewestRelease() Release {
 	all := Releases()
-	return all[slices.IndexFunc(all, func(r Release) bool { return r.Version == "0.6.0" })]
+	return all[len(all)-1]
 }
 
 // ErrNoHistory means that the source tree is not a git checkout that has a release's commit.

@@ -13,11 +13,11 @@ import (
 	"github.com/weirstor/weir/tests/harness/updatetest"
 )
 
-// prepareReleasedImage builds the image of a release with that release's script, and keeps it
-// beside the release's binary.
-func (s *site) prepareReleasedImage(version string) {
-	release := releasetest.Since(version)[0]
-	binary := releasetest.Binary(s.t, release)
+// prepareReleasedImage builds the image of the newest release with that release's script, and keeps
+// it beside the release's binary.
+func (s *site) prepareReleasedImage() {
+	release := harness.NewestRelease()
+	binary := releasetest.Binary(s.t)
 	dir := filepath.Join(filepath.Dir(binary), "image")
 	if _, err := os.Stat(dir); err != nil {
 		source := s.t.TempDir()
@@ -38,25 +38,17 @@ weir:
     up: {nbd: "0.0.0.0:10809", admin: "0.0.0.0:8480", volumes: [{name: web, size: 32M}]}
 `
 
-// TestUpdateOfAReleasedAppliance updates an appliance of release 0.5.0 at its screen. Without a
-// serial port it has no user, so the owner creates one at the screen, too. The next update and a
+// TestUpdateOfAReleasedAppliance updates an appliance of the newest release at its screen. Without
+// a serial port it has no user, so the owner creates one at the screen, too. The next update and a
 // rollback use the System page. The volume must keep its data throughout.
 //
 //weir:full-only
 func TestUpdateOfAReleasedAppliance(t *testing.T) {
-	inSite(t, func(s *site) { s.prepareReleasedImage("0.5.0") }, func(s *site) {
+	inSite(t, (*site).prepareReleasedImage, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))
 		a.disks = []string{a.file("update")}
 		s.run("cp", filepath.Join(*built, "weir.update"), a.file("update"))
 		a.powerOn()
-		a.sees("weir>")
-
-		s.await("the link appears", 3*time.Second, func() error {
-			a.command("sendkey ret") // this release does not refresh its screen
-			_, err := a.matchScreen(setupLink, a.file("screen.png"))
-			return err
-		})
-
 		link := a.sees(setupLink)
 		url := link[1]
 		volume := "nbd://" + link[2] + "/web"
@@ -66,7 +58,7 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 
 		a.answers("weir>", "u")
 		a.answers("anyway:", "unsigned")
-		version := a.sees(`Weir appliance ([0-9.]+)\n +previous version: 0.5.0\n(?s:.*)up: ok`)[1]
+		version := a.sees(`Weir appliance ([0-9.]+)\n +previous version: ` + harness.NewestRelease().Version + `\n(?s:.*)up: ok`)[1]
 		s.onVolume(volume, checkData)
 		a.sees("there is no user yet")
 		a.answers("weir>", "w")
@@ -89,13 +81,13 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 	})
 }
 
-// TestUpdateFromDebian12 updates an appliance of release 0.6.0. With its replaced boot loader, it
-// must then use the screen under UEFI, and ignore a second boot partition. That loader must also
-// start the release again after a rollback.
+// TestRollbackToTheRelease updates an appliance of the newest release, and returns to that release.
+// The volume must keep its data throughout.
 //
 //weir:full-only
-func TestUpdateFromDebian12(t *testing.T) {
-	inSite(t, func(s *site) { s.prepareReleasedImage("0.6.0") }, func(s *site) {
+func TestRollbackToTheRelease(t *testing.T) {
+	released := harness.NewestRelease().Version
+	inSite(t, (*site).prepareReleasedImage, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))
 		a.disks = []string{a.file("update")}
 		s.run("cp", filepath.Join(*built, "weir.update"), a.file("update"))
@@ -108,22 +100,13 @@ func TestUpdateFromDebian12(t *testing.T) {
 
 		a.answers("weir>", "u")
 		a.answers("anyway:", "unsigned")
-		a.sees(`previous version: 0.6.0\n(?s:.*)up: ok`)
-		s.onVolume(volume, checkData)
-		a.awaitBootFile("EFI/BOOT/BOOTX64.EFI", "(,gpt2)/grub")
-		a.shutDown()
-
-		a.uefi = true
-		a.decoy = s.decoyDisk()
-		a.powerOn()
-		a.sees(`previous version: 0.6.0\n(?s:.*)up: ok`)
+		a.sees(`previous version: ` + released + `\n(?s:.*)up: ok`)
 		s.onVolume(volume, checkData)
 
 		a.answers("weir>", "b")
 		a.answers(`\[yes/no\]`, "yes")
-		a.awaitBootFile("weir/boot.env", "current=0.6.0\n")
+		a.awaitBootFile("weir/boot.env", "current="+released+"\n")
 		a.cutPower()
-		a.decoy = ""
 		a.powerOn()
 		s.onVolume(volume, checkData)
 	})

@@ -2,8 +2,8 @@ package system
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,53 +16,26 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDowngrade goes back to the oldest release that the status names, as upgrade.md describes, and
-// then upgrades again.
+// TestDowngrade goes back to the newest release, as upgrade.md describes, and then upgrades again.
 //
 //weir:extra
 func TestDowngrade(t *testing.T) {
-	old := releasetest.Binary(t, releasetest.Since(appliance.OldestRelease)[0])
-	s := startUpgradedSite(t, old, nodeNames)
+	old := releasetest.Binary(t)
+	s := startUpgradedSite(t, old)
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
 		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+appliance.OldestRelease+`"`)
 		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+appliance.OldestRelease)
 	}
+
 	s.stop()
 	s.startWith(old)
 	s.expectSnapshots("released", "upgraded")
-	s.workAndUpgrade()
-}
+	s.work("downgraded")
 
-// TestDowngradeFromCopies goes back with the nodes' data directories from before the upgrade, or
-// with only a configuration backup.
-//
-//weir:full-only
-func TestDowngradeFromCopies(t *testing.T) {
-	old := releasetest.Binary(t, releasetest.Since(appliance.OldestRelease)[0])
-	t.Run("from copies", func(t *testing.T) {
-		s := startUpgradedSite(t, old, nodeNames)
-		s.stop()
-		for _, node := range s.cluster.nodes {
-			s.must(os.Rename(node.Data, node.Data+".newer"))
-			s.must(os.Rename(node.Data+".before", node.Data))
-		}
-		s.startWith(old)
-		s.resolveConflicts()
-		s.expectSnapshots("released")
-		s.workAndUpgrade()
-	})
-
-	t.Run("with an empty node", func(t *testing.T) {
-		s := startUpgradedSite(t, old, nodeNames[:1])
-		s.stop()
-		data := s.cluster.nodes[nodeNames[0]].Data
-		s.must(os.Rename(data, data+".newer"))
-		s.must(os.Rename(s.standby, s.standby+".newer"))
-		s.must(os.Mkdir(s.standby, 0o700))
-		run(t, s.ctx, old, "backup", "restore", "--data", data, data+".tar")
-		s.startWith(old)
-		s.workAndUpgrade()
-	})
+	s.stop()
+	s.startWith(weirBinary)
+	s.work("again")
+	s.expectSnapshots("downgraded")
 }
 
 // upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have
@@ -82,28 +55,23 @@ type siteWrites struct {
 	vm     uint64
 }
 
-// startUpgradedSite uses a site with the binary old, saves each node as DATA.tar and DATA.before,
-// and then uses the site with this build.
-func startUpgradedSite(t *testing.T, old string, nodes []string) *upgradedSite {
+// startUpgradedSite uses a site with the binary old, and then with this build.
+func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 8*time.Minute)
-	c := &cluster{dir: t.TempDir(), names: nodes, binary: old}
+	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: old}
 	c.start(t, ctx)
 	s := &upgradedSite{t: t, cluster: c, standby: t.TempDir(), snapshots: map[string]siteWrites{}}
 	s.protectedVM = newVMBeside(t, ctx, c.gateway, vmtest.Options{Libvirt: virttest.Start(t), Size: 16 << 20})
-	s.protect("web", "--standby", s.standby, "--node", nodes[0], "--local-copy", "none")
-	s.weir("disk", "add", "a", "raw", filepath.Join(s.standby, "a.raw"), "--node", nodes[0])
+	s.protect("web", "--standby", s.standby, "--node", nodeNames[0], "--local-copy", "none")
+	s.weir("disk", "add", "a", "raw", filepath.Join(s.standby, "a.raw"), "--node", nodeNames[0])
 	s.awaitFirstCopy()
 	s.work("released")
 
 	s.stop()
-	for _, node := range c.nodes {
-		run(t, ctx, old, "backup", "config", "--data", node.Data, node.Data+".tar")
-		run(t, ctx, "cp", "-a", "--reflink=auto", node.Data, node.Data+".before")
-	}
-
 	s.startWith(weirBinary)
 	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx) })
+	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8") // makes each node store its access rules
 	s.work("upgraded")
 	return s
 }
@@ -127,8 +95,6 @@ func (s *upgradedSite) startWith(binary string) {
 	s.gateway = start(s.t, s.ctx, s.gateway.Spec)
 	s.cluster.gateway = s.gateway
 
-	// Unlike in awaitRound, any later round counts, because the numbers of the points fall when the
-	// cluster is rolled back.
 	s.await("the provider has a new round", func(p api.Protection) bool {
 		sealed := p.Last != nil && p.Last.Moment.After(written)
 		return sealed && p.Point != nil && p.Point.End >= p.Last.End
@@ -146,45 +112,25 @@ func (s *upgradedSite) work(snapshot string) {
 	s.weir("snapshot", "create", "a@"+snapshot)
 	s.snapshots[snapshot] = siteWrites{s.blocks, s.writer.Done()}
 
-	s.awaitDisks("clean")
+	s.awaitCleanDisks()
 	waitDisks(s.t, s.ctx, s.gateway, "a", "web-hda", "web-hdb")
 	s.expectBlocks(filepath.Join(s.standby, "a.raw"), s.blocks)
 	run(s.t, s.ctx, "cmp", s.Images[1], filepath.Join(s.standby, "web-hdb.raw"))
 	verified(s.t, s.ctx, s.gateway)
 }
 
-func (s *upgradedSite) workAndUpgrade() {
-	s.work("downgraded")
-	s.stop()
-	s.startWith(weirBinary)
-	s.work("again")
-	s.expectSnapshots("downgraded")
-}
-
-// awaitDisks waits until the three standby disks are in a state, and returns them.
-func (s *upgradedSite) awaitDisks(state string) (found []api.Disk) {
-	testenv.Eventually(s.t, "the standby disks are in the state "+state, func() error {
+// awaitCleanDisks waits until the three standby disks are clean.
+func (s *upgradedSite) awaitCleanDisks() {
+	testenv.Eventually(s.t, "the standby disks are clean", func() error {
 		disks, err := s.gateway.Client.Disks(s.ctx)
-		found = nil
-		for _, d := range disks {
-			if d.State == state {
-				found = append(found, d)
-			}
+		if err != nil {
+			return err
 		}
-		if err == nil && len(found) != 3 {
+		if len(disks) != 3 || slices.ContainsFunc(disks, func(d api.Disk) bool { return d.State != "clean" }) {
 			return fmt.Errorf("%+v", disks)
 		}
-		return err
+		return nil
 	})
-
-	return found
-}
-
-func (s *upgradedSite) resolveConflicts() {
-	for _, d := range s.awaitDisks("conflict") {
-		s.weir("disk", "conflict", "resolve", d.ID, "--keep", "theirs")
-		s.weir("disk", "add", d.Volume, "raw", d.Place, "--node", d.Node, "--policy", "resync")
-	}
 }
 
 func (s *upgradedSite) expectSnapshots(names ...string) {

@@ -12,9 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/tests/harness"
-	"github.com/weirstor/weir/tests/harness/releasetest"
-	"github.com/weirstor/weir/tests/testenv"
 )
 
 // journalRound is a round of a VM whose point has no name.
@@ -104,44 +101,4 @@ func TestScrubReportsTheJournal(t *testing.T) {
 	wants(t, d.LogTail(), "removed from its journal")
 	weir(t, ctx, d, "snapshot", "name", "v@"+m.seconds[0].text(), "kept")
 	m.compareNamed(d, "kept", m.seconds[0])
-}
-
-// While a node has the previous release, a time selects a stored point, and a rule with a journal
-// is refused.
-//
-//weir:full-only
-func TestJournalDuringAnUpgrade(t *testing.T) {
-	ctx := testContext(t, 8*time.Minute)
-	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: releasetest.Binary(t, harness.ReleaseWithoutJournal())}
-	c.start(t, ctx)
-
-	if err := c.gateway.Stop(); err != nil {
-		t.Fatal(err)
-	}
-
-	c.gateway.Binary = weirBinary
-	c.gateway = start(t, ctx, c.gateway.Spec)
-	weir(t, ctx, c.gateway, "volume", "create", "v", "1M")
-
-	setJournal := []string{weirBinary, "snapshot", "retention", "v", "--keep-journal", "1h", "--data", c.gateway.Data}
-	for _, name := range c.names {
-		weir(t, ctx, c.gateway, "wait", "v")
-		weir(t, ctx, c.gateway, "restore", "v", "--at", time.Now().Format(time.DateTime), "--dry-run")
-		out, err := harness.Run(ctx, setJournal...)
-		if err == nil || !strings.Contains(out+err.Error(), "journal") {
-			t.Errorf("before the upgrade of %s, the rule gives %q, %v", name, out, err)
-		}
-		if err := c.nodes[name].Stop(); err != nil {
-			t.Fatal(err)
-		}
-
-		c.nodes[name].Binary = weirBinary
-		c.nodes[name] = start(t, ctx, c.nodes[name].Spec)
-		testenv.Eventually(t, "all nodes vote", func() error { return c.voters(ctx, len(c.names)) })
-	}
-
-	testenv.Eventually(t, "the upgraded cluster accepts the rule", func() error {
-		_, err := harness.Run(ctx, setJournal...)
-		return err
-	})
 }

@@ -9,67 +9,61 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestUpgradePair upgrades a pair of each release in the order of the manual. Each build mirrors a
-// write to the other one.
+// TestUpgradePair upgrades a pair of the newest release in the order of the manual. Each build
+// mirrors a write to the other one.
 //
 //weir:full-only
 func TestUpgradePair(t *testing.T) {
-	for _, release := range releasetest.Since("0.3.0") {
-		t.Run(release.Version, func(t *testing.T) {
-			old := releasetest.Binary(t, release)
-			r := newPairRig(t, "--volume", "v:4M")
-			if r == nil {
-				return
-			}
-
-			r.erase()
-			for _, spec := range []harness.Spec{r.provider.Spec, r.a.spec, r.b.spec} {
-				replaceProgram(spec, weirBinary, old)
-			}
-
-			r.provider = start(t, r.ctx, r.provider.Spec)
-			r.must(os.MkdirAll(r.a.spec.Data, 0o700))
-			run(t, r.ctx, "cp", "-a", filepath.Join(r.dir, "certs", "gw"), filepath.Join(r.a.spec.Data, "certs"))
-			r.a.start()
-			r.a.await(api.PairPrimary, api.PairSingle)
-			token := r.initPair()
-			r.checkSettingsRequest(token, release.Version)
-			run(t, r.ctx, r.net.On("b", old, "pair", "join", token, "--data", r.b.spec.Data)...)
-			r.b.start()
-			r.writeBlock(0)
-			r.onPrimary("wait", "--all")
-			r.must(r.provider.Stop())
-			r.writeBlock(1) // Only the two gateways have this write.
-			r.b.kill()
-			r.a.kill()
-			releasetest.Store(t, release.Version, "pair", r.dir, "a/data", "b/data", "p1/data", "certs")
-
-			replaceProgram(r.provider.Spec, old, weirBinary)
-			r.provider = start(t, r.ctx, r.provider.Spec)
-			r.a.start()
-			r.b.start()
-
-			first, second := r.paired()
-			for i, m := range []*pairMember{second, first} {
-				m.stop()
-				replaceProgram(m.spec, old, weirBinary)
-				m.start()
-				r.writeBlock(2 + 2*i)
-				r.onPrimary("pair", "switch")
-				r.writeBlock(3 + 2*i)
-				r.checkBlocks(4 + 2*i)
-			}
-
-			r.checkEqual()
-		})
+	old := releasetest.Binary(t)
+	r := newPairRig(t, "--volume", "v:4M")
+	if r == nil {
+		return
 	}
+
+	r.erase()
+	for _, spec := range []harness.Spec{r.provider.Spec, r.a.spec, r.b.spec} {
+		replaceProgram(spec, weirBinary, old)
+	}
+
+	r.provider = start(t, r.ctx, r.provider.Spec)
+	r.must(os.MkdirAll(r.a.spec.Data, 0o700))
+	run(t, r.ctx, "cp", "-a", filepath.Join(r.dir, "certs", "gw"), filepath.Join(r.a.spec.Data, "certs"))
+	r.a.start()
+	r.a.await(api.PairPrimary, api.PairSingle)
+	token := r.initPair()
+	run(t, r.ctx, r.net.On("b", old, "pair", "join", token, "--data", r.b.spec.Data)...)
+	r.b.start()
+	r.writeBlock(0)
+	r.onPrimary("wait", "--all")
+	r.must(r.provider.Stop())
+	r.writeBlock(1) // Only the two gateways have this write.
+	r.b.kill()
+	r.a.kill()
+	releasetest.Store(t, "pair", r.dir, "a/data", "b/data", "p1/data", "certs")
+
+	replaceProgram(r.provider.Spec, old, weirBinary)
+	r.provider = start(t, r.ctx, r.provider.Spec)
+	r.a.start()
+	r.b.start()
+
+	first, second := r.paired()
+	for i, m := range []*pairMember{second, first} {
+		m.stop()
+		replaceProgram(m.spec, old, weirBinary)
+		m.start()
+		r.writeBlock(2 + 2*i)
+		r.onPrimary("pair", "switch")
+		r.writeBlock(3 + 2*i)
+		r.checkBlocks(4 + 2*i)
+	}
+
+	r.checkEqual()
 }
 
 // TestReleasedPair opens the directories that TestUpgradePair has stored. Both gateways were killed
@@ -95,16 +89,6 @@ func TestReleasedPair(t *testing.T) {
 			r.onPrimary("pair", "switch")
 			r.checkBlocks(3)
 		})
-	}
-}
-
-// checkSettingsRequest checks that a set-up can tell a primary that sends no settings from one that
-// refuses the token.
-func (r *pairRig) checkSettingsRequest(token, version string) {
-	parsed, err := link.ParseToken(token)
-	r.must(err)
-	if _, err := link.FetchSettings(r.ctx, link.NewKey(), parsed); err != nil && !errors.Is(err, link.ErrNoSettings) {
-		r.t.Errorf("the settings of release %s: %v", version, err)
 	}
 }
 

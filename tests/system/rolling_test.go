@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
@@ -38,22 +37,7 @@ func TestRollingRestart(t *testing.T) {
 //
 //weir:extra
 func TestRollingUpgrade(t *testing.T) {
-	releases := harness.Releases()
-	rollingUpgradeFrom(t, releases[len(releases)-1])
-}
-
-// TestRollingUpgradeOfOlderReleases does the same for all other releases.
-//
-//weir:full-only
-func TestRollingUpgradeOfOlderReleases(t *testing.T) {
-	releases := harness.Releases()
-	for _, release := range releases[:len(releases)-1] {
-		t.Run(release.Version, func(t *testing.T) { rollingUpgradeFrom(t, release) })
-	}
-}
-
-func rollingUpgradeFrom(t *testing.T, release harness.Release) {
-	old := releasetest.Binary(t, release)
+	old := releasetest.Binary(t)
 	t.Run("old gateway", func(t *testing.T) { rollingUpgrade(t, old, old) })
 	t.Run("new gateway", func(t *testing.T) { rollingUpgrade(t, old, weirBinary) })
 }

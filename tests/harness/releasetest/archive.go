@@ -12,17 +12,19 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-var writeReleased = flag.String("write-released", "", "store what release `VERSION` writes in testdata/released")
+var writeReleased = flag.Bool("write-released", false, "store what the newest release writes in testdata/released")
 
 func archive(version, name string) string {
 	return filepath.Join("testdata", "released", version+"-"+name+".tar.zst")
 }
 
-// Store archives the members of dir if the flag -write-released names the version. The members may
-// include options of tar.
-func Store(t *testing.T, version, name, dir string, members ...string) {
+// Store archives the members of dir as data of the newest release, if the flag -write-released is
+// set. The members may include options of tar.
+func Store(t *testing.T, name, dir string, members ...string) {
 	t.Helper()
-	if *writeReleased == version {
+	if *writeReleased {
+		version := harness.NewestRelease().Version
+
 		// The long window finds the copies of a disk's content in logs, packs and images.
 		args := []string{"tar", "-I", "zstd -15 --long", "--sparse", "--exclude=run", "-cf", archive(version, name), "-C", dir}
 		_, err := harness.Run(t.Context(), append(args, members...)...)

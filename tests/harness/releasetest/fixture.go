@@ -39,36 +39,33 @@ func (f Fixture[M]) releases() []harness.Release {
 	return all[:len(all)-len(Since(f.Until))+1]
 }
 
-// Record creates the archive of the release that the flag -write-released names, and does nothing
-// without that flag. Within write, harness.Build returns the released binary. write must end all
-// processes that could still change the files.
+// Record creates the archive of the newest release if the flag -write-released is set. Within
+// write, harness.Build returns the released binary. write must end all processes that could still
+// change the files.
 func (f Fixture[M]) Record(t *testing.T, write func(*testing.T) M) {
-	for _, release := range f.releases() {
-		if release.Version != *writeReleased {
-			continue
+	if !*writeReleased {
+		return
+	}
+
+	t.Run("record", func(t *testing.T) {
+		if !Isolate(t, Binary(t), root) {
+			return
 		}
 
-		t.Run("record", func(t *testing.T) {
-			if !Isolate(t, Binary(t, release), root) {
-				return
-			}
+		t.Setenv("TMPDIR", root)
+		t.Setenv("GOTMPDIR", root)
+		text, err := json.MarshalIndent(write(t), "", "\t")
+		must(t, err)
+		must(t, os.WriteFile(manifest, text, 0o600))
+		if t.Failed() {
+			return
+		}
 
-			t.Setenv("TMPDIR", root)
-			t.Setenv("GOTMPDIR", root)
-			text, err := json.MarshalIndent(write(t), "", "\t")
-			if err == nil {
-				err = os.WriteFile(manifest, text, 0o600)
-			}
-			if must(t, err); t.Failed() {
-				return
-			}
-
-			// The daemons' output, and libvirt's cache and runtime state, describe the computer
-			// that made the archive.
-			Store(t, release.Version, f.Name, root, "--anchored", "--no-wildcards-match-slash",
-				"--exclude=./*/*log", "--exclude=./*/*/*log", "--exclude=./*/cache", "--exclude=./*/libvirt", ".")
-		})
-	}
+		// The daemons' output, and libvirt's cache and runtime state, describe the computer that
+		// made the archive.
+		Store(t, f.Name, root, "--anchored", "--no-wildcards-match-slash",
+			"--exclude=./*/*log", "--exclude=./*/*/*log", "--exclude=./*/cache", "--exclude=./*/libvirt", ".")
+	})
 }
 
 // Open runs check on a new copy of each release's archive.

@@ -23,11 +23,13 @@ func Since(version string) []harness.Release {
 // buildLimit is far longer than the build of a release takes with an empty cache on a busy machine.
 const buildLimit = 45 * time.Minute
 
-// Binary returns the program of a release. The first call may download modules, so it must be made
-// outside a test network.
-func Binary(t *testing.T, release harness.Release) string {
+// Binary returns the program of the newest release. The first call may download modules, so it must
+// be made outside a test network.
+func Binary(t *testing.T) string {
 	t.Helper()
 	testenv.Need(t, "git", "tar")
+	release := harness.NewestRelease()
+
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
 
