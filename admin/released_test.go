@@ -8,11 +8,18 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
 )
+
+// removedFromAPI lists the deliberate breaks since the newest release, by their paths in its
+// document. Each has a step in the changelog.
+var removedFromAPI = []string{
+	" components schemas Alert properties alias ",
+}
 
 // Programs written against the newest release keep working: its routes, parameters, fields and
 // their values all still exist.
@@ -25,7 +32,8 @@ func TestReleasedAPI(t *testing.T) {
 
 	for _, document := range documents {
 		for s := range statementsOf(t, document) {
-			if !now[s] {
+			removed := slices.ContainsFunc(removedFromAPI, func(path string) bool { return strings.HasPrefix(s, path) })
+			if !now[s] && !removed {
 				t.Errorf("%s: gone: %s", document, s)
 			}
 		}

@@ -1,12 +1,10 @@
 package system
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,32 +13,22 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// volumeFailbackState is a state in which weir migrate failback of release 0.5.0 can leave the
-// files of the home gateway.
-type volumeFailbackState struct {
+// volumeFailbackStates are the states in which release 0.5.0 can leave the files of the home gateway
+// during a failback of volumes. The comments say at which step that gateway was killed.
+var volumeFailbackStates = []struct {
 	name       string
 	handedOver bool
-	// If call is set, the gateway is killed at its first such system call on path, which is
-	// relative to the data directory. BASE stands for the base file of the second volume.
-	call, path string
-}
-
-var volumeFailbackStates = []volumeFailbackState{
-	{name: "started", call: "mkdirat", path: "groups/main.restoring"},
-	{name: "filling", call: "pwrite64", path: "groups/main.restoring/BASE"},
-	{name: "following"},
-	{name: "handed-over", handedOver: true},
-	{name: "taken", handedOver: true, call: "pwrite64", path: "groups/main.restoring/BASE"},
-	{name: "filled", handedOver: true, call: "newfstatat", path: "hooks/returned"},
-	{name: "decided", handedOver: true, call: "renameat", path: "groups/main"},
-	{name: "set-aside", handedOver: true, call: "renameat", path: "groups/main.restoring"},
-	{
-		name:       "placed",
-		handedOver: true,
-		call:       "renameat",
-		path:       "groups/main.restoring",
-	}, // and the test performs that rename
-	{name: "hook-pending", handedOver: true},
+}{
+	{name: "started"},                        // before it created groups/main.restoring
+	{name: "filling"},                        // at its first write to the second volume there
+	{name: "following"},                      // after its first round
+	{name: "handed-over", handedOver: true},  // likewise, and the group was then handed over
+	{name: "taken", handedOver: true},        // at its first write to the second volume in the last round
+	{name: "filled", handedOver: true},       // before it looked for the hook "returned"
+	{name: "decided", handedOver: true},      // before it renamed groups/main
+	{name: "set-aside", handedOver: true},    // before it renamed groups/main.restoring
+	{name: "placed", handedOver: true},       // after that rename
+	{name: "hook-pending", handedOver: true}, // while the hook ran
 }
 
 // unfinishedVolumeFailback describes a node and two gateways that were killed while the group main
@@ -69,16 +57,15 @@ func volumeFailbackFixture(state string) releasetest.Fixture[unfinishedVolumeFai
 func TestReleasedVolumeFailback(t *testing.T) {
 	for _, state := range volumeFailbackStates {
 		t.Run(state.name, func(t *testing.T) {
-			fixture := volumeFailbackFixture(state.name)
-			fixture.Record(t, state.record)
-
-			fixture.Open(t, func(t *testing.T, m unfinishedVolumeFailback) {
+			volumeFailbackFixture(state.name).Open(t, func(t *testing.T, m unfinishedVolumeFailback) {
 				r := m.open(t)
 				if !state.handedOver {
 					failbackAfter(t, r.ctx, r.gateway, 1)
 					refusesWrites(t, r.gateway)
 					r.writeVolumes(r.away, "after the upgrade", 5, "current")
-					weir(t, r.ctx, r.gateway, "migrate", "failback", "--from", r.away.Addresses.Admin)
+					wants(t, weir(t, r.ctx, r.gateway, "failback", "main", "--status"), "weir migrate start", "weir migrate cutover")
+					weir(t, r.ctx, r.away, "migrate", "start", "main", "--handover")
+					weir(t, r.ctx, r.away, "migrate", "cutover", "main")
 				}
 				r.expectReturned()
 			})
@@ -94,7 +81,7 @@ func TestReleasedVolumeFailbackIsStopped(t *testing.T) {
 	volumeFailbackFixture("following").Open(t, func(t *testing.T, m unfinishedVolumeFailback) {
 		r := m.open(t)
 		failbackAfter(t, r.ctx, r.gateway, 1)
-		weir(t, r.ctx, r.gateway, "migrate", "failback", "--stop")
+		weir(t, r.ctx, r.gateway, "failback", "main", "--cancel")
 		r.expectContent(r.gateway, "stale")
 		r.expectNoSecondCopy()
 		r.writeVolumes(r.away, "after the upgrade", 5, "current")
@@ -194,104 +181,4 @@ func (r *returningGroup) expectReturned() {
 	}
 
 	verified(t, r.ctx, r.gateway)
-}
-
-// startAway has gw2 take the group and write to it, while gw1 has unsent writes.
-func startAway(t *testing.T) *returningGroup {
-	r := &returningGroup{t: t, ctx: testContext(t, 5*time.Minute)}
-	r.site = startSite(t, r.ctx, "--volume", "v:1M", "--volume", "w:2M")
-	for _, name := range []string{"current", "stale"} {
-		r.must(os.WriteFile(r.model("v", name), make([]byte, 1<<20), 0o600), os.WriteFile(r.model("w", name), make([]byte, 2<<20), 0o600))
-	}
-
-	r.writeVolumes(r.gateway, "at home", 0, "current", "stale")
-	waitDisks(t, r.ctx, r.gateway, returningVolumes...)
-	r.must(r.provider.Kill())
-	r.writeVolumes(r.gateway, "unsent", 1, "stale")
-	r.must(r.gateway.Kill())
-	r.provider = restarted(t, r.ctx, r.provider)
-	r.away = r.startGateway(t, r.ctx, "gw2")
-	awaitSuccess(t, r.away, "group", "restore", "--from", "gw1/main")
-	r.writeVolumes(r.away, "away", 2, "current")
-	waitDisks(t, r.ctx, r.away, returningVolumes...)
-	r.gateway = r.startFenced("gw1")
-	return r
-}
-
-func (state volumeFailbackState) record(t *testing.T) unfinishedVolumeFailback {
-	r := startAway(t)
-	groups := filepath.Join(r.gateway.Data, "groups")
-	hook(t, r.gateway, "returned", "kill -9 $PPID")
-
-	if state.call != "" && !state.handedOver {
-		r.must(r.gateway.Stop())
-		r.launchUntil(state)
-		testenv.Until(t, "the failback has started, and the gateway was killed", func() bool {
-			_, _ = harness.Run(r.ctx, weirBinary, "migrate", "failback", "--background", "--data", r.gateway.Data) // the reply may be lost
-			return !r.gateway.Alive()
-		})
-	} else {
-		awaitSuccess(t, r.gateway, "migrate", "failback", "--background")
-		failbackAfter(t, r.ctx, r.gateway, 1)
-		r.must(r.gateway.Kill())
-	}
-
-	r.writeVolumes(r.away, "in no round", 3, "current")
-	if state.handedOver {
-		weir(t, r.ctx, r.away, "migrate", "start", "--handover")
-		weir(t, r.ctx, r.away, "migrate", "cutover")
-	}
-
-	if state.handedOver && state.name != "handed-over" {
-		r.launchUntil(state)
-		testenv.Until(t, "the gateway was killed", func() bool { return !r.gateway.Alive() })
-	}
-
-	if state.call != "" {
-		trace, err := os.ReadFile(filepath.Join(r.dir, "strace.log"))
-		if !bytes.Contains(trace, []byte(state.call+"(")) {
-			t.Fatalf("the gateway has ended without calling %s: %v\n%s", state.call, err, r.gateway.LogTail())
-		}
-	}
-
-	if state.name == "placed" {
-		r.must(os.Rename(groups+"/main.restoring", groups+"/main"))
-	}
-
-	hook(t, r.gateway, "returned", "touch "+filepath.Join(r.dir, "returned"))
-	r.must(r.provider.Kill(), r.away.Kill())
-	return unfinishedVolumeFailback{Dir: r.dir, Address: r.addr}
-}
-
-// launchUntil starts the home gateway, and has strace kill it at the system call of the state.
-func (r *returningGroup) launchUntil(state volumeFailbackState) {
-	spec := r.gateway.Spec
-	if state.call != "" {
-		path := filepath.Join(spec.Data, state.path)
-		if filepath.Base(path) == "BASE" {
-			path = filepath.Join(filepath.Dir(path), r.secondBase())
-		}
-		inject := "inject=" + state.call + ":error=EIO:signal=KILL"
-		tracer := []string{"-f", "-o", filepath.Join(r.dir, "strace.log"), "-P", path, "-e", state.call, "-e", inject, spec.Binary}
-		spec.Binary = "strace"
-		spec.Args = slices.Concat(tracer, spec.Args)
-	}
-
-	d, err := spec.Launch()
-	r.must(err)
-	r.t.Cleanup(func() { _ = d.Kill() })
-	r.gateway = d
-}
-
-// secondBase returns the name of the base file of the volume w.
-func (r *returningGroup) secondBase() string {
-	bases, err := filepath.Glob(filepath.Join(r.gateway.Data, "groups", "main", "base-*.raw"))
-	r.must(err)
-	for _, base := range bases {
-		if info, err := os.Stat(base); err == nil && info.Size() == 2<<20 {
-			return filepath.Base(base)
-		}
-	}
-	r.t.Fatalf("none of %v belongs to the volume w", bases)
-	return ""
 }
