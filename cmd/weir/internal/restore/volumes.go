@@ -113,9 +113,9 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 			"write %s, or %s for all volumes of that group", target.Choice(st), shell.Word(lookup.WholeGroupName(st, g)))
 	}
 
-	point, err := r.findPoint(c, d, g.Name)
-	if err != nil {
-		return err
+	point, findErr := r.findPoint(c, d, g.Name)
+	if findErr != nil && !errors.Is(findErr, api.ErrNotFound) {
+		return findErr
 	}
 
 	in := api.RevertRequest{
@@ -123,6 +123,17 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		Point:         point.Point.ExactLabel(),
 		DiscardUnsent: r.request.NoUndo,
 		Yes:           r.yes,
+	}
+
+	// The point may be from before the volume joined its group. Given the name or the time, the
+	// gateway searches the volume's former groups.
+	missing := findErr != nil || lookup.VolumeIn(point, target.Volume) == nil
+	searchFormer := missing && slices.Contains(g.Volumes, target.Volume) && r.at != api.LatestPoint
+	if searchFormer {
+		in.Point = r.at
+		in.Time = r.asked
+	} else if findErr != nil {
+		return findErr
 	}
 
 	asked := in // the output says how much older the point is than a requested time
@@ -133,7 +144,12 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		if all {
 			return shell.Join("weir", "restore", name, "--at", point)
 		}
-		return shell.Join("weir", "restore", g.Title()+"/"+volume, "--at", point)
+
+		present := g // the name may have a former group, but the revert's snapshot is in the present one
+		if i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return slices.Contains(g.Volumes, volume) }); i >= 0 {
+			present = st.Groups[i]
+		}
+		return shell.Join("weir", "restore", present.Title()+"/"+volume, "--at", point)
 	}
 
 	run := func(dryRun bool) error {
@@ -141,11 +157,17 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
 		out, err := d.Revert(c.Context(), g.Name, in, bar.Report)
 		bar.Close()
+		if findErr != nil && errors.Is(err, api.ErrNotFound) {
+			return findErr // it has the advice for the command line
+		}
 		if err != nil {
 			return err
 		}
-		out.To.Journal = point.Journal
-		out.To.Coverage = point.Coverage
+
+		if !searchFormer {
+			out.To.Journal = point.Journal
+			out.To.Coverage = point.Coverage
+		}
 		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.ClusterTime(), undo) })
 	}
 
