@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 )
 
@@ -28,9 +27,6 @@ func CertsDir(cfg config.Config) string { return daemon.CertsDir(cfg) }
 // KeepFilesPrivate restricts all files that the process creates from now on to their owner. A
 // daemon calls it once, first.
 func KeepFilesPrivate() { daemon.KeepFilesPrivate() }
-
-// DefaultRetention returns the retention policy that covers one week.
-func DefaultRetention() api.Retention { return points.DefaultRetention() }
 
 // PointInTarget returns the suffix that the iSCSI target name of a point or clone has after the
 // name of its volume.

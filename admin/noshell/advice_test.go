@@ -16,7 +16,6 @@ func TestAdvice(t *testing.T) {
 	const events = "On an appliance, open the page Events instead."
 	for _, c := range []struct{ rule, advice, want string }{
 		{api.RuleHealth, "", ""},
-		{"", "for details, see: weir events", "for details, see:\n  weir events\n" + events}, // from an earlier release
 		{"", api.Steps(api.Step("run on gateway a", "weir events"), "then wait"), "run on gateway a:\n  weir events\n" + events + "\nthen wait"},
 		{"", api.Step("run", "weir job list", "weir job cancel 1"), "run:\n  weir job list\n  weir job cancel 1\nOn an appliance, open the page Jobs instead."},
 		{api.RuleCapacity, api.Step("run", "weir clone list"), "run:\n  weir clone list\n" + growthNote + "\n" + RemoteNote},

@@ -59,7 +59,7 @@ func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.G
 		return nil, err
 	}
 
-	return &Decision{gateway: d, created: created, was: g, before: incarnationOf(st, g), accepted: accepted}, nil
+	return &Decision{gateway: d, created: created, was: g, before: incarnationOf(g), accepted: accepted}, nil
 }
 
 // Wait returns the group once the gateway has reopened it and it replicates, or an error that says
@@ -81,7 +81,7 @@ func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, err
 // as it was. Its UUID stays the same in any case, so only a new branch shows that the restore has
 // happened. A group that had failed may have had nothing to set aside.
 func (d *Decision) leftUnchanged(g api.Group) bool {
-	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && g.ID == d.was.ID && !g.Opened.IsZero() &&
+	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && g.ID == d.was.ID &&
 		d.was.Health.State != api.HealthFailed && len(g.Branches) <= len(d.was.Branches)
 }
 
@@ -109,19 +109,13 @@ type incarnation struct {
 	at    time.Time
 }
 
-// incarnationOf returns the current incarnation of g. An older daemon does not report when it
-// opened a group and restarts as a whole for a decision, so its start time is used.
-func incarnationOf(st api.Status, g api.Group) incarnation {
-	if g.Opened.IsZero() {
-		return incarnation{g.Name, st.Started}
-	}
-	return incarnation{g.Name, g.Opened}
-}
+// incarnationOf returns the current incarnation of g.
+func incarnationOf(g api.Group) incarnation { return incarnation{g.Name, g.Opened} }
 
 // isCurrent reports whether st still shows this incarnation.
 func (o incarnation) isCurrent(st api.Status) bool {
 	g, err := st.Group(o.group)
-	return err == nil && incarnationOf(st, g).at.Equal(o.at)
+	return err == nil && g.Opened.Equal(o.at)
 }
 
 const decisionPoll = 200 * time.Millisecond
@@ -197,7 +191,7 @@ func pollDecision(ctx context.Context, d Observer, before incarnation, decision 
 	case g.Health.State == api.HealthStarting:
 		return g, Stage{cmp.Or(g.Health.Reason, "the group is being opened"), g.Health.Progress}, nil
 	case decision.Act == api.ActRestore && g.ID != decision.Group && g.Replication != "stopped": // the group that was to be replaced is open again
-		return g, now, restoreError(ctx, d, g.Name, incarnationOf(st, g).at)
+		return g, now, restoreError(ctx, d, g.Name, g.Opened)
 	case g.Replication == "fenced" || g.Replication == "blocked" || g.Replication == "stopped":
 		return g, now, api.Advise(fmt.Errorf("%w: group %s: %s", api.ErrConflict, g.Name, g.Error), "%s", cmp.Or(g.Health.Action, st.Health.Action))
 	case g.Deciding != "" && g.Error != "":

@@ -10,134 +10,57 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// sites simulates two gateways. The group shop has caught up at home, and returns there as soon as
-// standby cuts it over.
-type sites struct {
-	standbyGroup string // UUID of the group shop at standby
-	migration    *api.Migration
-	cutOver      bool
-	stopped      bool
-	refusal      error // of the cutover
-	known        bool  // the cluster has a point of the group at home
-	started      bool
+// home is a gateway whose failback of the group shop passes through states, one for each poll.
+// Afterwards it has no failback, and has reopened the group if returns is set.
+type home struct {
+	Observer
+	states  []api.Failback
+	returns bool
 }
 
-type home struct{ *sites }
-
-func (h home) Status(context.Context) (api.Status, error) {
+func (h *home) Status(context.Context) (api.Status, error) {
 	g := api.Group{Name: "shop", ID: "old", Opened: time.Unix(1, 0)}
-	if h.known {
-		g.Quota, g.Committed.End = &api.Quota{}, 7
+	if h.returns && len(h.states) == 0 {
+		g.ID = "moved"
+		g.Opened = time.Unix(2, 0)
 	}
-	if h.cutOver {
-		g.ID, g.Opened = "moved", time.Unix(2, 0)
-	}
-	return api.Status{Node: "home", Groups: []api.Group{g}}, nil
+	return api.Status{Groups: []api.Group{g}}, nil
 }
 
-func (home) Events(context.Context, func(api.Event), func(api.Status)) error { return nil }
-
-func (h home) StartFailback(ctx context.Context, group string, _ api.FailbackStart) (api.Failback, error) {
-	h.started = true
-	return h.Failback(ctx, group)
-}
-
-func (h home) Failback(context.Context, string) (api.Failback, error) {
-	if h.cutOver {
+func (h *home) Failback(context.Context, string) (api.Failback, error) {
+	if len(h.states) == 0 {
 		return api.Failback{}, api.ErrNotFound
 	}
-	return api.Failback{Group: "moved", Holder: "standby", State: api.FailbackFollowing, Rounds: 1}, nil
+	f := h.states[0]
+	h.states = h.states[1:]
+	return f, nil
 }
 
-func (h home) StopFailback(context.Context, string) error {
-	h.stopped = true
-	return nil
-}
+func TestWaitForFailback(t *testing.T) {
+	following := api.Failback{Group: "moved", Holder: "standby", State: api.FailbackFollowing}
+	failed := api.Failback{State: api.FailbackFailed, Error: "the disk is full"}
 
-type standby struct{ *sites }
-
-func (s standby) Status(context.Context) (api.Status, error) {
-	return api.Status{Node: "standby", Groups: []api.Group{{Name: "shop", ID: s.standbyGroup}}}, nil
-}
-
-func (s standby) Migration(context.Context, string) (api.Migration, error) {
-	if s.migration == nil {
-		return api.Migration{}, api.ErrNotFound
-	}
-	return *s.migration, nil
-}
-
-func (s standby) StartMigration(_ context.Context, _ string, in api.MigrationStart) (api.Migration, error) {
-	s.migration = &api.Migration{Handover: in.Handover}
-	return *s.migration, nil
-}
-
-func (s standby) Cutover(context.Context, string, func(api.Progress)) (api.Migration, error) {
-	s.cutOver = s.refusal == nil
-	return *s.migration, s.refusal
-}
-
-func (s standby) AbortMigration(context.Context, string) (api.Migration, error) {
-	s.migration.State = "aborted"
-	return *s.migration, nil
-}
-
-func failBack(t *testing.T, s *sites) (result FailbackResult, texts []string, err error) {
-	t.Helper()
-	fb, err := StartFailback(t.Context(), home{s}, "shop", FailbackOptions{Source: standby{s}})
-	if err != nil {
-		return result, nil, err
-	}
-	result, err = fb.Wait(t.Context(), func(s Stage) { texts = append(texts, s.Text) })
-	return result, texts, err
-}
-
-func TestFailbackHandsOver(t *testing.T) {
-	s := &sites{standbyGroup: "moved"}
-	result, texts, err := failBack(t, s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !s.migration.Handover || result.Group.ID != "moved" || result.Downtime <= 0 {
-		t.Errorf("migration %+v, result %+v", s.migration, result)
-	}
-	if want := []string{"gateway standby hands the group over"}; !slices.Equal(texts, want) {
-		t.Errorf("reported %q, want %q", texts, want)
-	}
-}
-
-// A failback must not cut over another group of the same name, nor complete a migration that is not
-// a handover.
-func TestFailbackRefusesWrongCutover(t *testing.T) {
-	for name, s := range map[string]*sites{
-		"other group":     {standbyGroup: "other"},
-		"other migration": {standbyGroup: "moved", migration: &api.Migration{}},
+	for name, x := range map[string]struct {
+		gateway *home
+		want    error
+	}{
+		"returns":    {&home{states: []api.Failback{following, following}, returns: true}, nil},
+		"is stopped": {&home{states: []api.Failback{following}}, api.ErrConflict},
+		"fails":      {&home{states: []api.Failback{following, failed}, returns: true}, api.ErrConflict},
 	} {
-		if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.cutOver {
-			t.Errorf("%s: error %v, cut over: %v", name, err, s.cutOver)
+		before, _ := x.gateway.Status(t.Context())
+		failback, err := JoinFailback(x.gateway, before, "shop")
+		if err != nil {
+			t.Fatal(err)
 		}
-		if want := s.standbyGroup == "other"; s.stopped != want {
-			t.Errorf("%s: the failback was stopped: %v, want %v", name, s.stopped, want)
+
+		var texts []string
+		g, err := failback.Wait(t.Context(), func(s Stage) { texts = append(texts, s.Text) })
+		if !errors.Is(err, x.want) || (err == nil && g.ID != "moved") {
+			t.Errorf("a failback that %s: group %q and error %v, want %v", name, g.ID, err, x.want)
 		}
-	}
-}
-
-// A group that was already handed over cannot be stopped on its way back, so a wrong source is
-// refused before the failback starts.
-func TestFailbackChecksTheSourceFirst(t *testing.T) {
-	s := &sites{standbyGroup: "other", known: true}
-	if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.started {
-		t.Errorf("error %v, started: %v", err, s.started)
-	}
-}
-
-// A handover that is rolled back leaves no migration at the source, unless an operator had started
-// it there.
-func TestFailbackAbortsItsOwnMigration(t *testing.T) {
-	for want, before := range map[string]*api.Migration{"aborted": nil, "following": {Handover: true, State: "following"}} {
-		s := &sites{standbyGroup: "moved", migration: before, refusal: api.ErrConflict}
-		if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.migration.State != want {
-			t.Errorf("error %v, and the migration is %q, want %q", err, s.migration.State, want)
+		if want := []string{HandoverSteps(following)}; !slices.Equal(texts, want) {
+			t.Errorf("a failback that %s: reported %q, want %q", name, texts, want)
 		}
 	}
 }

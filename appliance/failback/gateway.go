@@ -162,9 +162,6 @@ func (g *Gateway) Permit(o Order, d Domain) error {
 	}
 
 	d.Create = d.Create || earlier.Domain.Create
-	if !o.Served {
-		o.Aliases = nil // earlier releases refuse a permit with unknown fields
-	}
 
 	return g.Permits.Store(Permit{
 		Failback: o.Failback,

@@ -33,7 +33,7 @@ func (r *Record) startStalled(now time.Time, grace time.Duration) bool {
 // site.
 func (r *Record) retreat(now time.Time) {
 	for _, m := range r.Machines {
-		if !m.has(Start) && !m.has(Undefine) && !m.retreating() { // a node of release 0.4.0 does not wait for the start
+		if !m.has(Start) && !m.has(Undefine) && !m.retreating() { // a record of release 0.4.0 may have Undefine before Start
 			m.Retreat, m.Activity = now, nil
 		}
 	}

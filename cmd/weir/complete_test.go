@@ -43,7 +43,7 @@ var withoutCommand = []string{
 	"getServiceBundle", "getSystemLog", "getSystemProgram", "installUpdate", "rollBackSystem", "restartSystem", "recoverSystem",
 	"getTimeServers", "setTimeServers", "setSystemClock",
 	"getMe", "changePassword", "getUser", "listDecisions", "listGroups",
-	"getGatewayTraffic", "listSourceDisks"}
+	"getGatewayTraffic", "listSourceDisks", "startFailback"}
 
 // Every call is made by a command, itself or through a method of the client.
 func TestEveryCallHasACommand(t *testing.T) {

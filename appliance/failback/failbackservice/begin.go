@@ -12,11 +12,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
 	"github.com/weirstor/weir/appliance/failback"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -145,9 +143,6 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 		switch name := record.GetName(); {
 		case live == nil && scope.Plan != "": // a group that has moved for good returns only if it is named
 		case record.GetKind() == "" && away && serverOf(g, served.Home) != "":
-			if st.GetLevel() < meta.LevelServing { // an older node would rewrite the record as that of a VM
-				return nil, apierr.FromCluster(fmt.Errorf("%w: all nodes need release 0.6.0 to fail attached volumes back", rpc.ErrTooOld))
-			}
 			m.Facts = served
 			r.Machines = append(r.Machines, m)
 		case live == nil:

@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failback"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -68,22 +67,11 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 	}
 }
 
-func TestVolumesNeedUpgradedNodes(t *testing.T) {
-	id := ident.NewUUID()
-	record := &rpc.MachineRecord{Home: &rpc.MachineHome{Gateway: "gw1"}, Live: &rpc.MachinePlace{Gateway: "gw2"}}
-	for level, want := range map[uint32]error{meta.LevelServing - 1: api.ErrConflict, meta.LevelServing: nil} {
-		st := &rpc.StatusReply{
-			Level: level,
-			Groups: []*rpc.GroupStatus{{
-				Group:       id[:],
-				GatewayName: "gw2",
-				Machine:     record,
-			}},
-		}
-
-		_, err := Components{}.addMachines(&failback.Record{}, st, []api.RunMachine{{GroupID: id.String()}}, api.FailbackScope{Machine: "v"})
-		if !errors.Is(err, want) {
-			t.Errorf("level %d: %v", level, err)
+func TestGatewayThatKnowsNoVolumesIsRefused(t *testing.T) {
+	for report, want := range map[string]error{`{"seen":"1"}`: rpc.ErrTooOld, `{"volumes":true}`: nil} {
+		_, err := readReport(&rpc.ExchangeFailbacksRequest{Gateway: "gw1", Report: []byte(report)})
+		if !errors.Is(err, want) || (err != nil && !strings.Contains(err.Error(), "Upgrade it to release 0.8.0")) {
+			t.Errorf("report %s: %v, want %v", report, err, want)
 		}
 	}
 }

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failback"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -179,10 +176,6 @@ func (s *Manager) exchange(ctx context.Context, in failback.Report) (state failb
 	}
 
 	reply, err := rpc.NewPlansClient(s.c.Cluster.Conn).ExchangeFailbacks(ctx, &rpc.ExchangeFailbacksRequest{Gateway: s.c.Proc.CertName, Report: report})
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("%w: the provider node does not support weir failback", rpc.ErrTooOld)
-	}
-
 	for _, plan := range reply.GetMoves() {
 		s.c.AnnounceMove(plan)
 	}
@@ -205,22 +198,31 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 		return nil, apierr.ToRPC(err)
 	}
 
-	var report failback.Report
-	if err := json.Unmarshal(in.GetReport(), &report); err != nil {
-		return nil, fmt.Errorf("%w: the report of a failback: %w", rpc.ErrBadRequest, err)
+	report, err := readReport(in)
+	if err != nil {
+		return nil, err
 	}
 
-	caller := failback.Caller{Name: in.GetGateway()}
-	state, err := s.coordinator.Exchange(ctx, caller, report)
-	if err == nil && !report.Volumes {
-		state.Orders, err = s.coordinator.WithholdVolumes(ctx, caller, state.Orders)
-	}
+	state, err := s.coordinator.Exchange(ctx, failback.Caller{Name: in.GetGateway()}, report)
 	if err != nil {
 		return nil, apierr.ToRPC(err)
 	}
 
 	text, err := json.Marshal(state)
 	return &rpc.ExchangeFailbacksReply{State: text, Moves: s.c.Plans.MovesOf(in.GetGateway())}, err
+}
+
+// readReport decodes a gateway's report. It refuses a gateway without Report.Volumes, which would
+// fail attached volumes back as if they were a VM.
+func readReport(in *rpc.ExchangeFailbacksRequest) (report failback.Report, _ error) {
+	if err := json.Unmarshal(in.GetReport(), &report); err != nil {
+		return report, fmt.Errorf("%w: the report of a failback: %w", rpc.ErrBadRequest, err)
+	}
+	if !report.Volumes {
+		return report, fmt.Errorf("%w: gateway %s cannot take part in a failback. Upgrade it to release 0.8.0 or later",
+			rpc.ErrTooOld, in.GetGateway())
+	}
+	return report, nil
 }
 
 // FailbackRuns implements admin.FailbackRuns.

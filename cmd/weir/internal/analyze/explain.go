@@ -101,8 +101,8 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 	})
 }
 
-// classesOf returns the classes of a volume, and the period that they cover. Nodes and earlier
-// releases keep no figures by day.
+// classesOf returns the classes of a volume, and the period that they cover. A node keeps no
+// figures by day.
 func classesOf(ctx context.Context, d *client.Client, volume string) (_ classes.Table, period string, _ error) {
 	traffic, err := client.Do(ctx, d, calls.GetVolumeTraffic, calls.OfVolume{Volume: volume})
 	if !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrNotFound) {

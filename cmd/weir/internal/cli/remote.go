@@ -251,16 +251,6 @@ func WithRemoteFlags(r *Remote, c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// Other returns the settings for a second daemon, given as a context or an address, with the same
-// credentials flags.
-func (r *Remote) Other(daemon string) *Remote {
-	o := &Remote{token: r.token, ca: r.ca, fingerprint: r.fingerprint, context: daemon}
-	if strings.Contains(daemon, ":") {
-		o.context, o.admin = "", daemon
-	}
-	return o
-}
-
 // selectedContext returns the context named by the command line or the environment, or else the
 // current one. It returns the zero Context if the daemon is selected in another way or not at all.
 func (r *Remote) selectedContext() (contexts.Context, error) {

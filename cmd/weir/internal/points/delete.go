@@ -1,7 +1,6 @@
 package points
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -57,7 +56,7 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 		}
 	}
 
-	journal, err := previewDeletion(c, d, at.Group, at.Point)
+	journal, err := client.Do(c.Context(), d, calls.PreviewSnapshotDeletion, calls.OfPoint{Group: at.Group, Point: at.Point})
 	if err != nil {
 		return err
 	}
@@ -84,16 +83,6 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 	}
 	reportJournalRemoved(c, at.Snapshot.Group, journal)
 	return nil
-}
-
-// previewDeletion returns the part of the journal that the deletion of a point removes. A daemon of
-// an earlier release cannot tell.
-func previewDeletion(c *cobra.Command, d *client.Client, group, point string) (api.JournalPart, error) {
-	part, err := client.Do(c.Context(), d, calls.PreviewSnapshotDeletion, calls.OfPoint{Group: group, Point: point})
-	if errors.Is(err, api.ErrNotFound) {
-		return api.JournalPart{}, nil
-	}
-	return part, err
 }
 
 func reportJournalRemoved(c *cobra.Command, group string, part api.JournalPart) {

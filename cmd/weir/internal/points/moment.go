@@ -100,7 +100,8 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 
 			journals := make([]api.JournalPart, len(m.Points))
 			for i, p := range m.Points {
-				if journals[i], err = previewDeletion(c, d, p.Group, p.Name); err != nil {
+				point := calls.OfPoint{Group: p.Group, Point: p.Name}
+				if journals[i], err = client.Do(c.Context(), d, calls.PreviewSnapshotDeletion, point); err != nil {
 					return err
 				}
 			}

@@ -1,15 +1,12 @@
 package points
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -41,11 +38,7 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 			switch set := cli.HasKeepFlag(c); {
 			case in.Default && set:
 				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", exit.ErrUsage)
-			case in.Default:
-				if _, err := client.Do(c.Context(), d, calls.GetDefaults, calls.None{}); errors.Is(err, api.ErrNotFound) { // a release before 0.5.0
-					in.Default = false
-				}
-				in.Retention = appliance.DefaultRetention()
+			case in.Default: // the daemon knows the rule
 			case !set:
 				return d.Retention(c.Context(), group)
 			default:

@@ -96,9 +96,8 @@ func ofClone(ctx context.Context, d *client.Client, name string) (m api.Migratio
 	return m, request, err
 }
 
-// readMachine returns a valid machine. Disks can outlive their recovery point and their group, and
-// a daemon of an earlier release has no definitions. The disks must be usable even then, so it
-// falls back to the group's newest definition, and then to defaults.
+// readMachine returns a valid machine. Disks can outlive their recovery point and their group. They
+// must be usable even then, so it falls back to the group's newest definition, and then to defaults.
 func readMachine(ctx context.Context, d *client.Client, request api.MachineRequest) (m api.Machine, err error) {
 	if err = api.ErrNotFound; request.Group != "" {
 		m, err = d.Machine(ctx, request)

@@ -56,7 +56,7 @@ func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 
 // awaitFailback shows the progress of a failback that the gateway drives, and returns when its
 // group is back.
-func awaitFailback(c *cobra.Command, r *cli.Remote, failback *workflow.Failback) (workflow.FailbackResult, error) {
+func awaitFailback(c *cobra.Command, r *cli.Remote, failback *workflow.Failback) (api.Group, error) {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
 	return failback.Wait(c.Context(), func(s workflow.Stage) {

@@ -34,7 +34,7 @@ func FailoverCommand() *cobra.Command {
 		return d.Failovers(c.Context())
 	}, showFailovers)
 
-	// One group has its own call, which nodes of earlier releases offer too, and its own JSON.
+	// One group has its own call and its own JSON.
 	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Failover, error) {
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
@@ -136,12 +136,6 @@ func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, 
 		in.Time, badTime = lookup.Time(st, in.At)
 	}
 
-	if in.Serve && !in.DryRun {
-		if err := requireServing(c, d, in); err != nil {
-			return nil, err
-		}
-	}
-
 	done, err := client.Follow(c.Context(), d, calls.FailoverGroups, in, report)
 	if errors.Is(err, api.ErrNotFound) && badTime != nil && !errors.Is(badTime, pointtime.ErrNoTime) {
 		err = badTime
@@ -167,18 +161,6 @@ func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.Jour
 	if !journal.Usable() {
 		say(fmt.Sprintf("using the point of %s, %s", pointtime.Zoned(p.Time), pointtime.Answer(p.Time, asked, coverage)))
 	}
-}
-
-// requireServing refuses a node of an earlier release, which would ignore in.Serve, and fail over
-// the gateway's machines too.
-func requireServing(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest) error {
-	in.DryRun = true
-	tried, _ := client.Follow(c.Context(), d, calls.FailoverGroups, in, nil) // the real request reports a refusal
-	if len(tried.Items) > 0 && tried.Items[0].Served == nil {
-		return api.Advise(fmt.Errorf("%w: this node cannot serve volumes, so nothing was changed", api.ErrUnsupported),
-			"upgrade it, or fail over without --serve")
-	}
-	return nil
 }
 
 var uuid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)

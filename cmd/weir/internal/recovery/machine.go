@@ -53,7 +53,7 @@ func MachineCommand() *cobra.Command {
 
 func showMachineList(p *output.Printer, list api.MachineList) {
 	if len(list.Items) == 0 {
-		p.Line("No protected machine is known. A node knows a machine once its gateway and all nodes run release 0.4.0 or later.")
+		p.Line("No protected machine is known.")
 		render.Advice(p, "", api.Step("To protect a VM, run on its host", "weir protect vm NAME"))
 	} else {
 		p.Row("MACHINE", "STATE", "PLACE", "WOULD LOSE", "COMPARED", "LAST DRILL", "OPERATION")

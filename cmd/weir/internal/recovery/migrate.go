@@ -152,12 +152,9 @@ func showCutoverResult(p *output.Printer, m api.Migration) {
 		p.Line("  writes waited %.2f s; the destination has every write", m.Downtime)
 	}
 
-	switch {
-	case m.Elsewhere != nil:
+	if m.Elsewhere != nil {
 		p.Line("  the group has moved, and %s", m.Elsewhere.Protection())
 		render.Advice(p, "  ", m.Advice())
-	case m.Protect != "": // a gateway of an earlier release
-		render.Advice(p, "  ", api.Step("to protect the disks again, run on a gateway that can reach them", m.Protect))
 	}
 }
 

@@ -1,15 +1,9 @@
 package recovery
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
-	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
@@ -57,15 +51,4 @@ func showReview(p *output.Printer, review api.PlanReview) {
 	}
 
 	p.Line("nothing was changed; to decide otherwise for a machine, add --start MACHINE or --leave-off MACHINE")
-}
-
-// requireSelections returns an error for a node before release 0.5.0, which would ignore a
-// selection and run the whole plan. Such a node reports no host for any machine.
-func requireSelections(c *cobra.Command, d *client.Client, plan string) error {
-	s, err := client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: plan})
-	if err != nil || len(s.Groups) == 0 || slices.ContainsFunc(s.Groups, func(g api.PlanGroup) bool { return g.Host != "" }) {
-		return err
-	}
-	return api.Advise(fmt.Errorf("%w: the node does not know the hosts of the machines of plan %s", api.ErrUnsupported, plan),
-		"a selection needs release 0.5.0 at the node; upgrade it, or run the command without --host, --machine, --start and --leave-off")
 }

@@ -44,12 +44,6 @@ func DrillCommand() *cobra.Command {
 					return err
 				}
 
-				if !in.All() {
-					if err := requireSelections(c, d, in.Plan); err != nil {
-						return err
-					}
-				}
-
 				return followRun(c, r, d, calls.Drill, in, in.Time, func(run api.Run) string {
 					if run.State != api.RunKept {
 						return ""
@@ -245,10 +239,6 @@ func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 
 	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "host", "machine"}, []string{"group"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
-			if err := checkSelectable(c, d, in.Selection); err != nil {
-				return err
-			}
-
 			return followRun(c, r, d, calls.CutoverPlan, in, time.Time{}, func(run api.Run) string {
 				details := api.Step("for the checks and screenshots, run on "+run.Node, "weir recovery report "+shell.Word(run.Plan))
 				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
@@ -296,12 +286,6 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 					reportChoice(c, m.Name, m.Point, m.Journal, m.Coverage, in.Time)
 				}
 				return r.Print(c, review, func(p *output.Printer) { showReview(p, review) })
-			}
-
-			if !in.All() || len(in.Start)+len(in.LeaveOff) > 0 {
-				if err := requireSelections(c, d, in.Plan); err != nil {
-					return err
-				}
 			}
 
 			return followRun(c, r, d, calls.FailoverPlan, in, in.Time, func(run api.Run) string { return failoverAdvice(c, d, in, run) })

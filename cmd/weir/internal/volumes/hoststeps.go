@@ -195,7 +195,7 @@ func (f *stepsFlags) ofExport(c *cobra.Command, d *client.Client, name string) (
 		}
 	}
 
-	// All other steps, and those for an older daemon, follow from the volume.
+	// All other steps follow from the volume.
 	volume, point, isPoint := strings.Cut(export, "@")
 	v, err := d.Volume(ctx, volume)
 	if err != nil {
@@ -231,11 +231,6 @@ func (f *stepsFlags) ofExport(c *cobra.Command, d *client.Client, name string) (
 // unreachable provider, do not make the steps wrong.
 func checkPoint(c *cobra.Command, d *client.Client, volume, point string) error {
 	if point == api.UnsentPoint {
-		return nil
-	}
-
-	clones, _ := d.Clones(c.Context()) // an older daemon has no steps for its clones
-	if slices.ContainsFunc(clones, func(clone api.Clone) bool { return clone.Name == point }) {
 		return nil
 	}
 
