@@ -16,6 +16,8 @@ import (
 // of db has the times of the first writes, and that of logs has lost a part. The volume inst had an
 // instant cutover, whose clone has filled a new disk. The standby site's gateway gw2 serves web and
 // mail, whose failback to gw3 is authorized and held.
+//
+//weir:extra
 func TestReleasedLossesAndGatewayFailback(t *testing.T) {
 	const newestDB, filledInst = "3fa2bd3e1ef14cef", "0700ab2e3a277455"
 	returning := map[string]string{"web": "02e03f4e91646041", "mail": "3e2233d3615b37aa"}
