@@ -3,17 +3,20 @@ package alerts
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"net/mail"
-	"net/smtp"
 	"net/textproto"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/weirstor/weir/appliance/config"
 )
@@ -82,6 +85,8 @@ func permanent(err error) bool {
 	return errors.As(err, &answer) && answer.Code >= 500
 }
 
+// deliver leads the session itself, because mail.Client sends to nobody if the server refuses one
+// recipient, and cannot be cancelled once it has connected.
 func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) error {
 	host, _, err := net.SplitHostPort(s.conf.Server)
 	if err != nil {
@@ -150,23 +155,37 @@ func greeting(name string, address net.IP) string {
 // write sends m to the recipients that are not in done, and records their results there. The server
 // accepts or rejects each recipient separately (RFC 5321, section 3.3).
 func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
-	if err := withAddress(s.conf.From, c.Mail); err != nil {
+	msg, err := s.compose(m)
+	if err != nil {
+		return err
+	}
+
+	from, err := msg.GetSender(false)
+	if err != nil {
+		return err
+	}
+	if err := c.Mail(from); err != nil {
+		return fmt.Errorf("%s: %w", s.conf.From, err)
+	}
+
+	addresses, err := msg.GetRecipients() // in the order of conf.To
+	if err != nil {
 		return err
 	}
 
 	var taken []string
 	var later error
-	for _, to := range s.conf.To {
+	for i, to := range s.conf.To {
 		if _, ok := done[to]; ok {
 			continue
 		}
-		switch err := withAddress(to, c.Rcpt); {
+		switch err := c.Rcpt(addresses[i]); {
 		case err == nil:
 			taken = append(taken, to)
 		case permanent(err):
-			done[to] = err
+			done[to] = fmt.Errorf("%s: %w", to, err)
 		default:
-			later = err
+			later = fmt.Errorf("%s: %w", to, err)
 		}
 	}
 
@@ -178,7 +197,7 @@ func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	if err != nil {
 		return err
 	}
-	if _, err := w.Write(s.compose(m)); err != nil {
+	if _, err := msg.WriteTo(w); err != nil {
 		return err
 	}
 	if err := w.Close(); err != nil {
@@ -192,14 +211,24 @@ func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	return later
 }
 
-// withAddress calls command with the address of mailbox, without its display name.
-func withAddress(mailbox string, command func(string) error) error {
-	a, err := mail.ParseAddress(mailbox)
-	if err == nil {
-		err = command(a.Address)
+// notInMessageID matches the characters that the host part of a Message-ID should not have.
+var notInMessageID = regexp.MustCompile(`[^\w.-]`)
+
+// compose returns the mail for m.
+func (s *mailer) compose(m Message) (*mail.Msg, error) {
+	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
+	msg.Subject(strings.NewReplacer("\r", " ", "\n", " ").Replace(m.subject()))
+	msg.SetDateWithValue(m.At)
+	msg.SetGenHeader("Auto-Submitted", "auto-generated")
+	msg.SetBodyString(mail.TypeTextPlain, m.body())
+
+	// Mail services deduplicate by Message-ID, so the ID is the same for each retry and differs
+	// between the subjects of one rule.
+	msg.SetMessageIDWithValue(fmt.Sprintf("%d.%s.%.8x.weir@%s",
+		m.At.UnixNano(), m.Rule, sha256.Sum256([]byte(m.Subject)), notInMessageID.ReplaceAllString(m.System, "-")))
+
+	if err := msg.From(s.conf.From); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", mailbox, err)
-	}
-	return nil
+	return msg, msg.To(s.conf.To...)
 }

@@ -204,7 +204,8 @@ func checkMail(t *testing.T, text string) {
 	}
 
 	subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
-	if err != nil || !strings.Contains(subject, "firing: lag main") || m.Header.Get("Bcc") != "" {
+	if err != nil || !strings.Contains(subject, "firing: lag main") || strings.Contains(subject, "\n") ||
+		m.Header.Get("Bcc") != "" {
 		t.Errorf("subject %q, headers %v, %v", subject, m.Header, err)
 	}
 

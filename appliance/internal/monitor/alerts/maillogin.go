@@ -2,12 +2,11 @@ package alerts
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/smtp"
 	"slices"
 	"strings"
 
+	"github.com/wneessen/go-mail/smtp"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
@@ -42,17 +41,11 @@ func (s *mailer) login(ctx context.Context, c *smtp.Client, host string) (err er
 		if err != nil {
 			return fmt.Errorf("token: %w", err)
 		}
-		// A server that rejects the token sends the reason as a challenge, and expects an empty
-		// line before its final reply.
-		return c.Auth(&mechanism{
-			name:    "XOAUTH2",
-			first:   "user=" + conf.User + "\x01auth=Bearer " + token + "\x01\x01",
-			answers: []string{""},
-		})
+		return c.Auth(smtp.XOAuth2Auth(conf.User, token))
 	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
-		err = c.Auth(&mechanism{name: "LOGIN", answers: []string{conf.User, secret}})
+		err = c.Auth(smtp.LoginAuth(conf.User, secret, host, false))
 	default:
-		err = c.Auth(smtp.PlainAuth("", conf.User, secret, host))
+		err = c.Auth(smtp.PlainAuth("", conf.User, secret, host, false))
 	}
 
 	if caveat := textfile.Caveat(secret); permanent(err) && caveat != "" && conf.PasswordFile != "" {
@@ -85,31 +78,4 @@ func accessToken(ctx context.Context, conf config.SMTP, secret string) (string, 
 		return "", err
 	}
 	return token.AccessToken, nil
-}
-
-// mechanism is a SASL mechanism whose responses do not depend on the server's challenges.
-type mechanism struct {
-	name, first string
-	answers     []string
-}
-
-// Start implements smtp.Auth.
-func (m *mechanism) Start(server *smtp.ServerInfo) (string, []byte, error) {
-	if !server.TLS {
-		return "", nil, errors.New("no secret is sent without TLS")
-	}
-	return m.name, []byte(m.first), nil
-}
-
-// Next implements smtp.Auth.
-func (m *mechanism) Next(_ []byte, more bool) ([]byte, error) {
-	if !more {
-		return nil, nil
-	}
-	if len(m.answers) == 0 {
-		return nil, fmt.Errorf("the server asks for more than %s has", m.name)
-	}
-	answer := m.answers[0]
-	m.answers = m.answers[1:]
-	return []byte(answer), nil
 }

@@ -144,7 +144,8 @@ func TestMailsHaveIDsOfTheirOwn(t *testing.T) {
 	id := func(subject string) string {
 		m := message
 		m.Subject = subject
-		read, err := mail.ReadMessage(strings.NewReader(string(new(mailer).compose(m))))
+		s := &mailer{conf: config.SMTP{From: "weir@example.com"}}
+		read, err := mail.ReadMessage(strings.NewReader(string(composed(t, s, m))))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,8 +20,24 @@ func mailText(m *mail.Message) ([]byte, error) {
 	return io.ReadAll(m.Body)
 }
 
+// composed returns the mail for m as it is sent.
+func composed(t *testing.T, s *mailer, m Message) []byte {
+	t.Helper()
+	msg, err := s.compose(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var raw bytes.Buffer
+	if _, err := msg.WriteTo(&raw); err != nil {
+		t.Fatal(err)
+	}
+	return raw.Bytes()
+}
+
 // Every server must accept the mail, and a reader must get back the names and the text.
 func TestMailIsShortLinesOfASCII(t *testing.T) {
+	const lineMax = 998 // RFC 5322, section 2.1.1
 	s := &mailer{conf: config.SMTP{From: "Überwachung <weir@example.com>", To: []string{`"Müller, Jörg" <a@example.com>`, "b@example.com"}}}
 	for name, text := range map[string]string{
 		"plain":     "a=b",
@@ -31,9 +47,9 @@ func TestMailIsShortLinesOfASCII(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := Message{System: "office 1", Status: "firing", Rule: "lag", Subject: text, Text: text}
-			raw := s.compose(m)
+			raw := composed(t, s, m)
 			for line := range strings.SplitSeq(string(raw), "\r\n") {
-				if len(line) > mailLineMax || strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
+				if len(line) > lineMax || strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
 					t.Errorf("invalid line %q", line)
 				}
 			}
