@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sort"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -32,47 +30,11 @@ func DecodeNode(root *yaml.Node, v any) error {
 	return plain(root.Decode(v))
 }
 
-// Parse returns the root of the one YAML document in b. Its errors name their line.
+// syntaxHint names the mistakes that are hard to recognize from the library's messages.
+const syntaxHint = "common causes are indentation with tabs, and no-break spaces or ``` lines from a web page"
+
+// Parse returns the root of the one YAML document in b.
 func Parse(b []byte) (*yaml.Node, error) {
-	root, err := parse(b)
-	if err == nil {
-		return root, nil
-	}
-
-	lines := bytes.SplitAfter(b, []byte("\n"))
-	if cause := checkPasteArtifacts(lines); cause != nil || strings.Contains(err.Error(), "line ") {
-		return nil, errors.Join(cause, err)
-	}
-
-	// The library gives no line number for errors on the first line, bad encodings and unknown
-	// anchors. Bisect to find the line that causes the error.
-	before := sort.Search(len(lines), func(i int) bool {
-		_, e := parse(bytes.Join(lines[:i+1], nil))
-		return e != nil && e.Error() == err.Error()
-	})
-
-	return nil, fmt.Errorf("line %d: %w", before+1, err)
-}
-
-// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences, no-break
-// spaces and tabs.
-func checkPasteArtifacts(lines [][]byte) error {
-	for i, line := range lines {
-		if bytes.HasPrefix(line, []byte("```")) {
-			return fmt.Errorf("line %d: remove the lines with ```, which are Markdown", i+1)
-		}
-		if bytes.ContainsRune(line, '\u00a0') {
-			return fmt.Errorf("line %d: it has a no-break space; replace it with an ordinary space", i+1)
-		}
-		if bytes.HasPrefix(bytes.TrimLeft(line, " "), []byte("\t")) && len(bytes.TrimSpace(line)) > 0 {
-			return fmt.Errorf("line %d: it is indented with a tab; YAML allows only spaces", i+1)
-		}
-	}
-
-	return nil
-}
-
-func parse(b []byte) (*yaml.Node, error) {
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	var root *yaml.Node
 	for {
@@ -81,7 +43,7 @@ func parse(b []byte) (*yaml.Node, error) {
 		case errors.Is(err, io.EOF):
 			return cmp.Or(root, &yaml.Node{Kind: yaml.MappingNode}), nil
 		case err != nil:
-			return nil, err
+			return nil, fmt.Errorf("%w (%s)", err, syntaxHint)
 		case doc.Content[0].ShortTag() == "!!null":
 		case root != nil:
 			return nil, errorAt(&doc, "more than one document")

@@ -111,14 +111,9 @@ func TestMisfits(t *testing.T) {
 	}
 }
 
-func TestPasted(t *testing.T) {
-	for text, want := range map[string]string{
-		"```yaml\nshare: 1\n```\n":     "line 1: remove the lines with ```",
-		"share:\n\tverbose: true":      "line 2: it is indented with a tab",
-		"share:\u00a01\nverbose: true": "line 1: it has a no-break space",
-	} {
-		if err := Decode([]byte(text), &settings{}); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%q: %v, want %s", text, err, want)
-		}
+func TestSyntaxErrorHasLineAndHint(t *testing.T) {
+	err := Decode([]byte("share:\n\tverbose: true"), &settings{})
+	if err == nil || !strings.Contains(err.Error(), "line 2") || !strings.Contains(err.Error(), "tabs") {
+		t.Errorf("%v, want the line and the hint", err)
 	}
 }

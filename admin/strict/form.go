@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"regexp"
@@ -194,7 +195,7 @@ const (
 func suggestion(key string, known map[string]reflect.Type) string {
 	key = strings.ReplaceAll(strings.ToLower(key), "-", "_") // flags use dashes where keys use underscores
 	best, alike := "", similarPrefixMin-1
-	for _, k := range names(known) {
+	for _, k := range slices.Sorted(maps.Keys(known)) {
 		if n := common(k, key); n > alike || n == alike && best != "" && len(k) < len(best) {
 			best, alike = k, n
 		}
@@ -216,18 +217,9 @@ func common(a, b string) int {
 
 // listKeys lists the first listedKeysMax known keys in sorted order.
 func listKeys(known map[string]reflect.Type) string {
-	list := names(known)
+	list := slices.Sorted(maps.Keys(known))
 	if len(list) > listedKeysMax {
 		return strings.Join(list[:listedKeysMax], ", ") + ", …"
 	}
 	return strings.Join(list, ", ")
-}
-
-func names(known map[string]reflect.Type) []string {
-	list := make([]string, 0, len(known))
-	for k := range known {
-		list = append(list, k)
-	}
-	slices.Sort(list)
-	return list
 }
