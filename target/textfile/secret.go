@@ -17,7 +17,7 @@ var ErrEmpty = errors.New("it is empty")
 // assignment matches a line that assigns a secret to a variable. Without export, the name must be
 // in capitals and mention a secret, because a password or Base64 text can contain an equals sign
 // too.
-var assignment = regexp.MustCompile(`^\s*(?:export\s+\w+|(?:[A-Z0-9]+_)*(?:PASSWORD|PASS|SECRET|TOKEN|KEY)(?:_[A-Z0-9]+)*)\s*=\s*([^=\s].*)$`)
+var assignment = regexp.MustCompile(`^\s*(?:export\s+\w+|(?:[A-Z0-9]+_)*(?:PASSWORD|PASS|SECRET|TOKEN|KEY)(?:_[A-Z0-9]+)*)\s*=\s*([^=\s].*)?$`)
 
 // Password returns the one secret in b, which may have blank lines and comment lines around it. A
 // password can contain any character, so its line is taken literally unless it is an assignment
@@ -27,17 +27,8 @@ func Password(b []byte) (string, error) {
 }
 
 // Token is like Password, for a secret that a program generated. It also removes what Unquote
-// removes, and the quoting of a mail. Only an OwnToken may be wrapped, because two lines of any
-// other text could be two secrets.
-func Token(b []byte) (string, error) {
-	if token, ok := OwnToken(string(Decode(b))); ok {
-		return token, nil
-	}
-	return secret(b, func(line string) string { return mailQuoting.ReplaceAllString(Unquote(line), "") })
-}
-
-// mailQuoting matches the marks of a reply and the typographic quotes around a line.
-var mailQuoting = regexp.MustCompile(`^(?:>+ )+[“„‘«]?|^[“„‘«]|[”“’»]$`)
+// removes.
+func Token(b []byte) (string, error) { return secret(b, Unquote) }
 
 // EnvToken returns the Token in an environment variable, or "" if it has none.
 func EnvToken(name string) string {
@@ -99,7 +90,8 @@ func ScanPassword(r io.Reader) (string, error) {
 	in := bufio.NewReader(io.LimitReader(r, bytesMax))
 	b, err := in.ReadBytes('\n')
 	first := strings.TrimSpace(string(Decode(b)))
-	if err == nil && (utf16Order(b) != nil || first == "" || first == "#" || strings.HasPrefix(first, "# ")) {
+	isUTF16 := len(b) > 0 && b[0] >= 0xfe // its line end is more than one byte
+	if err == nil && (isUTF16 || first == "" || first == "#" || strings.HasPrefix(first, "# ")) {
 		var rest []byte
 		rest, err = io.ReadAll(in)
 		b = append(b, rest...)

@@ -1,13 +1,13 @@
 package textfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // bytesMax limits a file, so that a wrong path, such as that of a disk, gives an error.
@@ -37,39 +37,8 @@ func Read(path string) ([]byte, error) {
 // which Windows PowerShell writes. It removes the mark from the start of every line, because
 // certificate chains are made by concatenating files.
 func Decode(b []byte) []byte {
-	text := string(b)
-	if order := utf16Order(b); order != nil {
-		units := make([]uint16, len(b)/2)
-		for i := range units {
-			units[i] = order.Uint16(b[2*i:])
-		}
-		text = string(utf16.Decode(units))
-	}
-
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
-
-	var out []byte
-	for line := range strings.Lines(text) {
-		content, ended := strings.CutSuffix(line, "\n")
-		out = append(out, strings.TrimRight(strings.TrimLeft(content, byteOrderMark), "\r")...)
-		if ended {
-			out = append(out, '\n')
-		}
-	}
-
-	return out
+	b, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), b) // it replaces invalid UTF-16, and does not fail
+	return []byte(strings.ReplaceAll(lineEnds.Replace(string(b)), "\n"+byteOrderMark, "\n"))
 }
 
-// utf16Order returns the byte order that the mark at the start of b states, or nil if there is no
-// such mark.
-func utf16Order(b []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		return binary.LittleEndian
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		return binary.BigEndian
-	}
-	return nil
-}
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")

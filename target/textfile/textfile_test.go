@@ -46,6 +46,7 @@ func TestSecrets(t *testing.T) {
 		{"ABC=def", "ABC=def", "ABC=def"},
 		{"KEY==", "KEY==", "KEY=="},
 		{`TOKEN=""`, "", ""},
+		{"SMTP_PASSWORD=", "", ""},
 		{"# a\n# b", "", ""},
 		{"h\x00u\x00", "", ""},
 		{"", "", ""},
@@ -78,13 +79,14 @@ func TestVariables(t *testing.T) {
 	for text, want := range map[string]Profiles{
 		"ID=me\nKEY=a#b=c": one,
 		"# keys\nexport ID=\"me\"\nexport KEY='a#b=c' # new": one,
-		"[default] ; mine\nid = me ; note\n  key: a#b=c":     one,
+		"[default] ; mine\nid = me ; note\n  key=a#b=c":      one,
 		"$Env:ID=\"me\"\nSET KEY=a#b=c":                      one,
 		"[default]\nid=me\n[profile admin]\nid=root":         {DefaultProfile: {"ID": "me"}, "admin": {"ID": "root"}},
 		"ID=me\nhush": nil,
 	} {
 		for form, b := range savedForms(text + "\n") {
-			if got, err := Variables(b); !reflect.DeepEqual(got, want) || (err != nil) != (want == nil) {
+			if got, err := Variables(b); !reflect.DeepEqual(got, want) || (err != nil) != (want == nil) ||
+				err != nil && strings.Contains(err.Error(), "hush") {
 				t.Errorf("%q, %s: %v, %v", text, form, got, err)
 			}
 		}

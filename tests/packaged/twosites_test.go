@@ -138,8 +138,7 @@ func (s *twoSites) setUpSites() {
 	s.addConsoleUser("--service provider")
 	s.addConsoleUser("--service gateway")
 
-	quoted := "'> " + token[:70] + "\n> " + token[70:] + "'" // as a reply to a mail quotes it
-	s.source.run("weir setup source --dry-run " + quoted)
+	s.source.run("weir setup source --dry-run " + token)
 	s.page.Replace("TOKEN", token)
 	s.next("setup source")
 	s.addConsoleUser("--service gateway")

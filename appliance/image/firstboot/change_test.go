@@ -295,11 +295,10 @@ func TestSetupSwitchesAddressFirst(t *testing.T) {
 	token, err := enroll.NewToken("gateway", nil, []string{"p1.example:8481"})
 	must(t, err)
 
-	mailed := "> weir setup source " + token.String()[:40] + "\r\n> " + token.String()[40:]
 	in := api.SetupRequest{
 		Role:      api.ApplianceGateway,
 		Password:  "correct horse 7",
-		JoinToken: mailed,
+		JoinToken: " " + token.String() + "\r\n",
 		Cards:     twoCards[1:],
 		DataDisk:  b.Disks()[1].ID,
 	}
