@@ -20,7 +20,10 @@ func Parse(text []byte) (Imported, error) {
 		return Imported{}, err
 	}
 
-	switch text = toUTF8(text); {
+	text, err := toUTF8(text)
+	switch {
+	case err != nil:
+		return Imported{}, err
 	case bytes.IndexByte(text, 0) >= 0:
 		return Imported{}, lineError(bytes.Count(text[:bytes.IndexByte(text, 0)], []byte("\n"))+1, "the file has a zero byte, so it is not a text file")
 	case len(bytes.TrimSpace(text)) == 0:

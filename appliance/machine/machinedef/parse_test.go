@@ -137,6 +137,23 @@ func asWindowsSaves(text string) string {
 	return string(b)
 }
 
+func TestDeclaredEncoding(t *testing.T) {
+	for text, want := range map[string]string{ // "" means that the text is refused
+		".encoding = \"windows-1252\"\r\n\x80 \xfc":       "€ ü",
+		".encoding = \"Shift_JIS\"\n\x93\xfa":             "日",
+		"<?xml version='1.0' encoding='ISO-8859-1'?>\xfc": "ü",
+		"<?xml version='1.0' encoding='ISO-8859-1'?>ü":    "ü", // converted without a change of the declaration
+		"<?xml version='1.0' encoding='UTF-8'?>\xfc":      "",
+		".encoding = \"other\"\n\xfc":                     "",
+		"name: \xfc":                                      "",
+	} {
+		got, err := toUTF8([]byte(text))
+		if (err != nil) != (want == "") || !strings.HasSuffix(string(got), want) {
+			t.Errorf("%q: %q, %v; want the ending %q", text, got, err, want)
+		}
+	}
+}
+
 func TestParse(t *testing.T) {
 	for name, x := range samples {
 		for _, text := range []string{sample(t, name), asWindowsSaves(sample(t, name))} {

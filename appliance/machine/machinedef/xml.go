@@ -5,8 +5,12 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/weirstor/weir/target/textfile"
 )
@@ -30,7 +34,12 @@ func parseXML(text []byte) (*element, error) {
 		return nil, err
 	}
 
-	d := xml.NewDecoder(bytes.NewReader(toUTF8(text)))
+	text, err := toUTF8(text)
+	if err != nil {
+		return nil, err
+	}
+
+	d := xml.NewDecoder(bytes.NewReader(text))
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // the text is UTF-8 already
 
 	open := []*element{{}}
@@ -72,17 +81,22 @@ func parseXML(text []byte) (*element, error) {
 	}
 }
 
-// toUTF8 decodes text as textfile.Decode does. Text that is not valid UTF-8 is read as Latin-1,
-// which older VMware products write.
-func toUTF8(text []byte) []byte {
+// declaredEncoding matches the encoding in an XML declaration, and the setting .encoding of a VMX
+// file.
+var declaredEncoding = regexp.MustCompile(`(?im)^(?:<\?xml\s[^>]*|\.)encoding\s*=\s*["']([^"']+)`)
+
+// toUTF8 decodes text as textfile.Decode does. Text that is not UTF-8 must declare its encoding.
+func toUTF8(text []byte) ([]byte, error) {
 	if text = textfile.Decode(text); utf8.Valid(text) {
-		return text
+		return text, nil
 	}
-	var out []byte
-	for _, c := range text {
-		out = utf8.AppendRune(out, rune(c))
+
+	if declared := declaredEncoding.FindSubmatch(text); declared != nil {
+		if charset, err := htmlindex.Get(string(declared[1])); err == nil && charset != unicode.UTF8 {
+			return charset.NewDecoder().Bytes(text)
+		}
 	}
-	return out
+	return nil, lineError(0, "the file is not in UTF-8, and declares no other known encoding; save it as UTF-8")
 }
 
 // all returns the children of e that have the given name.
