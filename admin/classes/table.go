@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
-	"github.com/mattn/go-isatty"
+	"github.com/fatih/color"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -93,37 +92,27 @@ func (t Table) Result() string {
 // barCells is the width of a bar in characters. With it, a line fits into 80 columns.
 const barCells = 10
 
-// Print writes the table and its result as text. On a terminal, the bars have the colours of the
-// classes, unless NO_COLOR is set.
+// Print writes the table and its result as text. If standard output is a terminal, the bars have the
+// colours of the classes, unless NO_COLOR is set.
 func (t Table) Print(out io.Writer) error {
-	_, err := io.WriteString(out, t.text(showsColors(out)))
+	_, err := io.WriteString(out, t.rows()+"\n"+t.Result()+"\n")
 	return err
 }
 
 // PrintRows writes the table as Print does, but without its result.
 func (t Table) PrintRows(out io.Writer) error {
-	_, err := io.WriteString(out, t.rows(showsColors(out)))
+	_, err := io.WriteString(out, t.rows())
 	return err
 }
 
-func showsColors(out io.Writer) bool {
-	f, isFile := out.(*os.File)
-	return isFile && isatty.IsTerminal(f.Fd()) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-}
-
-func (t Table) text(colored bool) string { return t.rows(colored) + "\n" + t.Result() + "\n" }
-
-func (t Table) rows(colored bool) string {
+func (t Table) rows() string {
 	const line = "%-17s %8s %8s %6s  %s  %s\n"
 	var b strings.Builder
 	fmt.Fprintf(&b, line, "CLASS", "CHANGED", "SENT", "SAVED", "SHARE SENT", "SENT AS")
 
 	for _, r := range t {
-		bar := r.bar()
-		if colored {
-			rgb, _ := strconv.ParseUint(strings.TrimPrefix(r.Color(), "#"), 16, 24) // a test checks the colours
-			bar = fmt.Sprintf("\x1b[38;2;%d;%d;%dm%s\x1b[0m", rgb>>16, rgb>>8&0xff, rgb&0xff, bar)
-		}
+		rgb, _ := strconv.ParseUint(strings.TrimPrefix(r.Color(), "#"), 16, 24) // a test checks the colours
+		bar := color.RGB(int(rgb>>16), int(rgb>>8&0xff), int(rgb&0xff)).Sprint(r.bar())
 		fmt.Fprintf(&b, line, r.Name, humanize.IBytes(r.Changed), humanize.IBytes(r.Sent), r.Saved(), bar, r.SentAs)
 	}
 

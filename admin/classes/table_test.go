@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fatih/color"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -51,11 +53,17 @@ Zero or unchanged  1.0 TiB      9 B 99.9 %  ░░░░░░░░░░  a sh
 Hosts changed 4.0 MiB, and Weir sent 2.0 MiB: 50 % less.
 `
 
+	defer func(before bool) { color.NoColor = before }(color.NoColor)
+	color.NoColor = true
+
 	var out strings.Builder
 	if err := table.Print(&out); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, &out)
 	}
-	if text := table.text(true); !strings.Contains(text, "\x1b[38;2;26;155;208m█████░░░░░\x1b[0m") {
+
+	t.Setenv("NO_COLOR", "")
+	color.NoColor = false
+	if text := table.rows(); !strings.Contains(text, "\x1b[38;2;26;155;208m█████░░░░░\x1b[0") {
 		t.Errorf("on a terminal: %q", text)
 	}
 }
