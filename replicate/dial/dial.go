@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -109,11 +108,8 @@ func connectToProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
 	}
 
 	conn, err := handshake(ctx, raw, &tls.Config{ServerName: proxy.Hostname(), MinVersion: tls.VersionTLS12})
-	if errors.As(err, new(tls.RecordHeaderError)) { // HTTPS_PROXY often says https:// for a proxy without TLS
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
-	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; if the proxy itself does not use TLS, its address must begin with http://", err)
 	}
 	return conn, nil
 }

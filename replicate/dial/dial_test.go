@@ -30,7 +30,7 @@ func TestProxy(t *testing.T) {
 	}{
 		{"no proxy", "", node.Listener.Addr().String(), trusting, ""},
 		{"a tunnel", "http://me:hush@" + proxy, name, trusting, ""},
-		{"https for a proxy without TLS", "https://me:hush@" + proxy, name, trusting, ""},
+		{"https for a proxy without TLS", "https://me:hush@" + proxy, name, trusting, "must begin with http://"},
 		{"a wrong password", "http://me:hushed@" + proxy, name, trusting, "407"},
 		{"a forbidden address", "http://me:hush@" + proxy, "p2.example:8481", trusting, "403 Forbidden"},
 		{"a proxy that is down", "http://me:hush@" + closed, name, trusting, "refused"},
