@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -131,15 +131,10 @@ func mountedAt(st os.FileInfo) string {
 	}
 
 	number := fmt.Sprintf("%d:%d", unix.Major(dev.Rdev), unix.Minor(dev.Rdev))
-	f, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if field := strings.Fields(lines.Text()); len(field) > 4 && field[2] == number {
-			return field[4]
+	mounts, _ := procfs.GetMounts() // after an error, there are none
+	for _, m := range mounts {
+		if m.MajorMinorVer == number {
+			return m.MountPoint
 		}
 	}
 
