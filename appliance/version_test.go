@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"runtime/debug"
 	"testing"
-
-	"github.com/weirstor/weir/tests/harness"
 )
 
 func TestVersionNamesTheCommit(t *testing.T) {
@@ -44,12 +42,5 @@ func TestChangelogStartsWithThisVersion(t *testing.T) {
 	}
 	if m := regexp.MustCompile(`(?m)^## (\S+)`).FindSubmatch(text); m == nil || string(m[1]) != release {
 		t.Errorf("the first section of CHANGELOG.md is %q, want %s", m, release)
-	}
-}
-
-func TestOldestReleaseIsTheOneThatTestsGoBackTo(t *testing.T) {
-	t.Parallel()
-	if want := harness.NewestRelease().Version; OldestRelease != want {
-		t.Errorf("OldestRelease is %s, want %s", OldestRelease, want)
 	}
 }

@@ -2,13 +2,13 @@ package system
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/tests/harness"
@@ -20,11 +20,20 @@ import (
 //
 //weir:extra
 func TestDowngrade(t *testing.T) {
-	old := releasetest.Binary(t)
+	old, version := releasetest.Binary(t), harness.NewestRelease().Version
 	s := startUpgradedSite(t, old)
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
-		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+appliance.OldestRelease+`"`)
-		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+appliance.OldestRelease)
+		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+version+`"`)
+		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+version)
+	}
+
+	// The release must also start with the access rules as this build stores them at a node.
+	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8")
+	for _, node := range s.cluster.nodes {
+		testenv.Eventually(t, "the node has stored the access rules", func() error {
+			_, err := os.Stat(filepath.Join(node.Data, "access", "rules.json.backup"))
+			return err
+		})
 	}
 
 	s.stop()
@@ -71,7 +80,6 @@ func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	s.stop()
 	s.startWith(weirBinary)
 	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx) })
-	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8") // makes each node store its access rules
 	s.work("upgraded")
 	return s
 }

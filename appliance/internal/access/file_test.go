@@ -165,6 +165,10 @@ func TestDamageAtANode(t *testing.T) {
 // Release 0.8.0 replaces a node's record by a plain file. That file counts, and becomes a record.
 func TestPlainRulesOfANode(t *testing.T) {
 	dir := t.TempDir()
+	if _, err := OpenCopy(durable.Files{}, dir, nil); err != nil { // creates the key
+		t.Fatal(err)
+	}
+
 	path := string(rulesIn(dir))
 	plain := `{"version":1,"volumes":[{"id":"` + web.String() + `","name":"web","read_only":true,"revision":3}]}`
 	if err := os.WriteFile(path, []byte(plain), 0o600); err != nil {
