@@ -16,7 +16,7 @@
 //	replicate   target, classify, intercept
 //	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/mirror/mirrortest, intercept/poison, intercept/vfs, replicate
 //	docs        -
-//	admin       target/backoff, target/crc32c, target/shell, target/textfile, intercept/durable, intercept/vfs, docs
+//	admin       target/backoff, target/crc32c, target/release, target/shell, target/textfile, intercept/durable, intercept/vfs, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin
 //	cmd         appliance, admin, target/shell, target/textfile
 //	tests       everything
@@ -38,6 +38,7 @@
 //	target/stall         limiting the time for which work makes no progress
 //	target/crc32c        checksums
 //	target/errkind       the kinds of errors
+//	target/release       this release, and the check of a peer's release
 //	target/textfile      reading passwords, tokens, credential files and PEM files
 //	admin/strict         reading YAML settings
 //	target/shell         quoting values in printed commands, and putting the commands on lines of their own

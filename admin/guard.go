@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/login"
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -44,8 +45,15 @@ func (g *guard) before(next http.Handler) http.Handler {
 		r = g.proxies.original(r)
 		secureHeaders(w.Header(), r.TLS != nil)
 		w = &deadlineWriter{ResponseWriter: w, control: http.NewResponseController(w)}
+		w.Header().Set(release.Header, release.Greeting)
 		if err := g.checkSource(r, origin); err != nil {
 			refuse(w, err)
+			return
+		}
+
+		greeting := r.Header.Get(release.Header)
+		if err := release.Check("the caller", greeting); err != nil {
+			refuse(w, fmt.Errorf("%w: %w", api.ErrConflict, err))
 			return
 		}
 
@@ -62,7 +70,7 @@ func (g *guard) before(next http.Handler) http.Handler {
 		}
 		defer done()
 
-		r = r.WithContext(ctx)
+		r = r.WithContext(release.WithGreeting(ctx, greeting))
 		answered, err := bodies.read(w, r, caller)
 		if err != nil {
 			refuse(w, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/target/release"
 )
 
 func bearerOf(t *testing.T, s *Server, role auth.Role) string {
@@ -231,4 +232,20 @@ func FuzzForwardedFor(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestCallerOfAnotherReleaseIsRefused(t *testing.T) {
+	s, h := start(t, newFake(), true)
+	bearer := bearerOf(t, s, auth.Admin)
+	for greeting, want := range map[string]int{
+		"":                      http.StatusOK,
+		release.Greeting:        http.StatusOK,
+		"0.7.0":                 http.StatusConflict,
+		"99.0.0; oldest=98.0.0": http.StatusConflict,
+	} {
+		resp, text := call(t, h, "GET", "/tokens", "", "Authorization", bearer, release.Header, greeting)
+		if resp.StatusCode != want || resp.Header.Get(release.Header) != release.Greeting {
+			t.Errorf("%q: %d with the greeting %q, want %d: %s", greeting, resp.StatusCode, resp.Header.Get(release.Header), want, text)
+		}
+	}
 }

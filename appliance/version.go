@@ -6,11 +6,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/target/release"
 )
-
-// release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the
-// Makefile name the same one.
-const release = "0.9.0"
 
 // OldestRelease is the oldest release that can open the data of this build.
 const OldestRelease = daemon.OldestRelease
@@ -68,7 +65,7 @@ func buildSourceOf(archived string, info *debug.BuildInfo) (b buildSource) {
 }
 
 func (b buildSource) version() string {
-	v := release
+	v := release.Current
 	if b.commit != "" {
 		v += "-" + b.commit[:min(8, len(b.commit))]
 	}

@@ -5,6 +5,12 @@ import (
 	"regexp"
 	"runtime/debug"
 	"testing"
+<<<<<<< HEAD
+=======
+
+	"github.com/weirstor/weir/target/release"
+	"github.com/weirstor/weir/tests/harness"
+>>>>>>> b81e32e4 (wip)
 )
 
 func TestVersionNamesTheCommit(t *testing.T) {
@@ -28,8 +34,8 @@ func TestVersionNamesTheCommit(t *testing.T) {
 		"an archive":                       {"fedcba9876543210", module("(devel)"), "-fedcba98"},
 		"an archive in another repository": {"fedcba9876543210", git("true"), "-fedcba98"},
 	} {
-		if got := buildSourceOf(c.archived, &c.info).version(); got != release+c.want {
-			t.Errorf("%s: version %q, want %q", name, got, release+c.want)
+		if got := buildSourceOf(c.archived, &c.info).version(); got != release.Current+c.want {
+			t.Errorf("%s: version %q, want %q", name, got, release.Current+c.want)
 		}
 	}
 }
@@ -40,7 +46,7 @@ func TestChangelogStartsWithThisVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := regexp.MustCompile(`(?m)^## (\S+)`).FindSubmatch(text); m == nil || string(m[1]) != release {
-		t.Errorf("the first section of CHANGELOG.md is %q, want %s", m, release)
+	if m := regexp.MustCompile(`(?m)^## (\S+)`).FindSubmatch(text); m == nil || string(m[1]) != release.Current {
+		t.Errorf("the first section of CHANGELOG.md is %q, want %s", m, release.Current)
 	}
 }

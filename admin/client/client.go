@@ -18,12 +18,14 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -47,6 +49,8 @@ type Client struct {
 	base  string
 	token *token
 	http  *http.Client
+
+	releaseKnown atomic.Bool // the daemon's release has been checked
 }
 
 // New finds the daemon: by Data when given, else at Address, else at DefaultAddress. Token and
@@ -238,14 +242,30 @@ func decodeAnswer(resp *http.Response, out any) error {
 // send makes the request of a call; the caller closes the body.
 func (c *Client) send(ctx context.Context, call *calls.Spec, r calls.Request) (*http.Response, error) {
 	if call.Changes() {
+		if err := c.greet(ctx); err != nil {
+			return nil, err
+		}
 		recordChange(ctx)
 	}
 	return c.request(ctx, call.Method, call.URL(r), r)
 }
 
-// request makes an HTTP request; the caller closes the body. If the daemon has restarted with a new
-// local token, the request is repeated, which is safe because the daemon has refused it unread.
+// request makes an HTTP request, and checks the daemon's release; the caller closes the body.
 func (c *Client) request(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
+	resp, err := c.authorized(ctx, method, path, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkRelease(ctx, resp); err != nil {
+		_ = resp.Body.Close()
+		return nil, err
+	}
+	return resp, nil
+}
+
+// authorized makes an HTTP request with the client's token. If the daemon has restarted with a new
+// local token, the request is repeated, which is safe because the daemon has refused it unread.
+func (c *Client) authorized(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
 	sent := c.token.get()
 	resp, err := c.requestWith(ctx, sent, method, path, r)
 	if err != nil || resp.StatusCode != http.StatusUnauthorized {
@@ -274,6 +294,7 @@ func (c *Client) requestWith(ctx context.Context, bearer, method, path string,
 	}
 
 	req.Header.Set("Accept", "application/json")
+	req.Header.Set(release.Header, release.Greeting)
 	maps.Copy(req.Header, r.Header)
 	if r.Body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/target/release"
 )
 
 var (
@@ -45,7 +45,7 @@ func (s *Supervisor) checkPartnerRelease(seen *snapshot) error {
 	switch other := seen.session.hello.Load(); {
 	case other == nil:
 		return refusal(vote.ErrNotInSync)
-	case compareReleases(other.Version, s.opt.Version) < 0:
+	case release.Compare(other.Version, s.opt.Version) < 0:
 		return api.Advise(fmt.Errorf("%w: %s runs the older release %s, which may be unable to read the files of %s", api.ErrConflict, other.Name, other.Version, s.opt.Version),
 			"update it first")
 	}
@@ -84,16 +84,6 @@ func (s *Supervisor) checkSwitch(check func(*snapshot) error) error {
 	}
 
 	return nil
-}
-
-// compareReleases orders two versions, such as 0.3.0-1a2b3c4d, by their release numbers.
-func compareReleases(a, b string) int {
-	numbers := func(version string) []int {
-		n := make([]int, 3)
-		_, _ = fmt.Sscanf(version, "%d.%d.%d", &n[0], &n[1], &n[2]) // a missing number counts as 0
-		return n
-	}
-	return slices.Compare(numbers(a), numbers(b))
 }
 
 // Force makes this member the primary without the witness. The gateway's audit log gets the entry

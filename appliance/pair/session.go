@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/pair/address"
 	"github.com/weirstor/weir/appliance/pair/link"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/target/release"
 )
 
 const (
@@ -37,6 +39,7 @@ type message struct {
 type hello struct {
 	Name     string            `json:"name"`
 	Version  string            `json:"version"`
+	Release  string            `json:"release,omitempty"` // the greeting of package release
 	Settings map[string]string `json:"settings"`
 }
 
@@ -135,6 +138,9 @@ func (c *session) receive(received func(vote.Status)) {
 			err = errors.New("the partner has sent the record of another copy")
 		}
 
+		if err == nil && m.Hello != nil {
+			err = release.Check("gateway "+m.Hello.Name, cmp.Or(m.Hello.Release, m.Hello.Version))
+		}
 		if err != nil {
 			c.fail(err)
 			return
@@ -323,7 +329,7 @@ func (s *Supervisor) sendHellos(c *session) {
 	defer tick.Stop()
 
 	for {
-		own := &hello{Name: s.opt.Name, Version: s.opt.Version, Settings: s.opt.Settings()}
+		own := &hello{Name: s.opt.Name, Version: s.opt.Version, Release: release.Greeting, Settings: s.opt.Settings()}
 		s.ownHello.Store(own)
 		c.send(message{Hello: own})
 		select {

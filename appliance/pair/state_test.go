@@ -119,14 +119,3 @@ func TestTokenAdmitsOneMachineUntilItExpires(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
-
-func TestCompareReleases(t *testing.T) {
-	for _, c := range []struct {
-		a, b string
-		want int
-	}{{"0.3.0-aaaa", "0.3.0-bbbb+", 0}, {"0.3.0", "0.10.0", -1}, {"1.0.0", "0.99.9", 1}, {"", "0.3.0", -1}} {
-		if got := compareReleases(c.a, c.b); got != c.want {
-			t.Errorf("%q and %q: %d, want %d", c.a, c.b, got, c.want)
-		}
-	}
-}

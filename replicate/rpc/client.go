@@ -299,6 +299,7 @@ func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*gr
 
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(open), grpc.WithNoProxy(),
+		grpc.WithUnaryInterceptor((&nodeRelease{node: "the node at " + addr}).intercept),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(Codec()),
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),

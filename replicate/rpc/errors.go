@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/target/release"
 )
 
 // Errors with which a provider refuses a call. They keep their identity across the wire: the server
@@ -76,6 +77,7 @@ var reasons = []struct {
 	{ErrToken, "TOKEN", codes.PermissionDenied},
 	{ErrOutvoted, "OUTVOTED", codes.FailedPrecondition},
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
+	{release.ErrIncompatible, "RELEASE", codes.FailedPrecondition},
 }
 
 // LeaderKey is the metadata key under which an ErrNotLeader carries the leader's address, if known.
