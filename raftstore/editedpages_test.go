@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"context"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -121,14 +120,6 @@ func (g *vmGateway) verify() {
 	}
 }
 
-// oneStepSigner drops the fields of a request that release 0.4.0 does not know.
-type oneStepSigner struct{ *replicate.Remote }
-
-func (s oneStepSigner) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error) {
-	q.Outline, q.Differing = false, nil
-	return s.Remote.SignBlocks(ctx, q)
-}
-
 // The disk is incompressible, so only deltas can save bytes.
 //
 //weir:extra
@@ -176,13 +167,6 @@ func TestBytesPerEditedPage(t *testing.T) {
 		g.Stop()
 		g.edit(0, half)
 		g.Start(g.remote)
-		g.stage(0, vmDiskBytes)
-	})
-
-	measure("staged round with the signatures of release 0.4.0", 460, func() {
-		g.Stop()
-		g.Start(oneStepSigner{g.remote})
-		g.edit(0, vmDiskBytes)
 		g.stage(0, vmDiskBytes)
 	})
 }

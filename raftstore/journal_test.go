@@ -77,7 +77,7 @@ func (c *testCluster) awaitLevel(level uint32) {
 //weir:race
 func TestJournalOfThreeNodes(t *testing.T) {
 	c := startRealCluster(t, 3)
-	c.awaitLevel(meta.LevelServing)
+	c.awaitLevel(meta.LevelJournal)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	all := w.moments(8)
@@ -136,11 +136,10 @@ func TestSelectedPointOutlastsRetention(t *testing.T) {
 	wantErr(t, selectPoint(all[2]), rpc.ErrUnknown)
 }
 
-// The default rule has a journal without a new feature level, so that the cluster can go back to
-// the previous release. A gateway cannot shorten the journal within the minimum retention.
+// The default rule has a journal. A gateway cannot shorten the journal within the minimum retention.
 func TestDefaultJournal(t *testing.T) {
 	c := startRealCluster(t, 1)
-	c.awaitLevel(meta.LevelServing) // the default rule has no journal before that
+	c.awaitLevel(meta.LevelJournal)
 	n := c.nodes["n1"]
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
@@ -153,7 +152,7 @@ func TestDefaultJournal(t *testing.T) {
 	}
 
 	testenv.Until(t, "the status has the journal", func() bool { return kept().GetJournalSince() == all[1].info.GetTime() })
-	if level := consensus.View(n.raft, (*meta.State).Level); level != meta.LevelServing || kept().GetRule().GetJournalSeconds() != 24*3600 {
+	if level := consensus.View(n.raft, (*meta.State).Level); level != meta.LevelJournal || kept().GetRule().GetJournalSeconds() != 24*3600 {
 		t.Errorf("level %d, rule %v", level, kept().GetRule())
 	}
 
@@ -177,7 +176,7 @@ func TestDefaultJournal(t *testing.T) {
 // (guarantee G44).
 func TestEndSearchSparesThePointsOfOthers(t *testing.T) {
 	c := startRealCluster(t, 1)
-	c.awaitLevel(meta.LevelServing)
+	c.awaitLevel(meta.LevelJournal)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	all := w.moments(9)

@@ -41,7 +41,7 @@ func newJournaledHistory(t *testing.T) *journaledHistory {
 	h := &journaledHistory{retainedHistory: newRetainedHistory(t, newTestCluster(t))}
 	h.volume = h.gw.volume
 	h.propose(&meta.SetMinimumRetention{Shorten: true})
-	h.awaitLevel(meta.LevelServing)
+	h.awaitLevel(meta.LevelJournal)
 	h.resume()
 	h.w.setRule(&rpc.RetentionRule{Last: 100, JournalSeconds: minimumDays * 24 * 3600})
 
@@ -275,7 +275,7 @@ func TestJournalIsTrimmed(t *testing.T) {
 // reported, but the cluster still has that part.
 func TestJournalIsTrimmedOnThreeNodes(t *testing.T) {
 	c := startRealCluster(t, 3)
-	c.awaitLevel(meta.LevelServing)
+	c.awaitLevel(meta.LevelJournal)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.moments(4)

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -24,6 +26,7 @@ import (
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/signature"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -55,35 +58,74 @@ func (s *store) ReadPoint(_ context.Context, p ident.Point, v ident.VolumeID, of
 }
 
 func (s *store) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
-	conn := storeConn{store: s, point: p, volume: v.Volume}
-	if s.compares.Load() {
-		return blocksync.SourceAt(comparingConn{storeConn: conn}, p, v, near)
-	}
-	return blocksync.SourceAt(conn, p, v, near)
+	return blocksync.SourceAt(storeConn{storeVolume: storeVolume{store: s, point: p, volume: v.Volume}}, p, v, near)
 }
 
-// storeConn serves one volume of a store like a node that lacks the service Blocks.
-type storeConn struct {
-	grpc.ClientConnInterface
+func (s *store) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error) {
+	point, err := rpc.ToPoint(q.GetPoint())
+	if err != nil {
+		return nil, err
+	}
+	return signature.Answer(ctx, storeVolume{s, point, ident.VolumeID{UUID: ident.UUID(q.GetVolume())}}, q, 1)
+}
+
+// storeVolume implements blocksync.Points for one volume of a store.
+type storeVolume struct {
 	store  *store
 	point  ident.Point
 	volume ident.VolumeID
 }
 
+func (v storeVolume) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*rpc.ReadPointReply, error) {
+	data, err := v.store.ReadPoint(ctx, v.point, v.volume, r.Offset, int(r.Length))
+	return &rpc.ReadPointReply{Data: data}, err
+}
+
+func (v storeVolume) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
+	leaves, err := v.store.Leaves(ctx, v.point, v.volume, r.First, int(r.Count))
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := binary.Append(nil, binary.LittleEndian, leaves)
+	return &rpc.LeavesReply{Leaves: encoded}, err
+}
+
+func (v storeVolume) ExplainPoint(context.Context, *rpc.ExplainPointRequest) (*rpc.ExplainPointReply, error) {
+	return nil, rpc.ErrUnknown // a store keeps only its newest point
+}
+
+// storeConn serves one volume of a store like a node, and counts the bytes of all calls that carry
+// hashes.
+type storeConn struct {
+	grpc.ClientConnInterface
+	storeVolume
+}
+
 func (c storeConn) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) (err error) {
-	switch r := request.(type) {
-	case *rpc.ReadPointRequest:
-		reply.(*rpc.ReadPointReply).Data, err = c.store.ReadPoint(ctx, c.point, c.volume, r.Offset, int(r.Length))
-		return err
+	var result proto.Message
+	switch blocks := (blocksync.Server{Points: c}); r := request.(type) {
+	case *rpc.ReadBlocksRequest:
+		result, err = blocks.ReadBlocks(ctx, r)
+	case *rpc.ChangedBlocksRequest:
+		result, err = blocks.ChangedBlocks(ctx, r)
+	case *rpc.SumBlocksRequest:
+		result, err = blocks.SumBlocks(ctx, r)
+	case *rpc.CompareBlocksRequest:
+		result, err = blocks.CompareBlocks(ctx, r)
 	case *rpc.LeavesRequest:
-		leaves, err := c.store.Leaves(ctx, c.point, c.volume, r.First, int(r.Count))
-		if err == nil {
-			reply.(*rpc.LeavesReply).Leaves, err = binary.Append(nil, binary.LittleEndian, leaves)
-		}
+		result, err = c.Leaves(ctx, r)
+	default:
+		err = status.Error(codes.Unimplemented, method)
+	}
+	if err != nil {
 		return err
 	}
 
-	return status.Error(codes.Unimplemented, method)
+	if _, isData := request.(*rpc.ReadBlocksRequest); !isData {
+		c.store.hashBytes.Add(int64(proto.Size(request.(proto.Message)) + proto.Size(result)))
+	}
+	proto.Merge(reply.(proto.Message), result)
+	return nil
 }
 
 func (s *store) Head(context.Context, ident.GroupID) (h Head, err error) {

@@ -22,6 +22,9 @@ type Content interface {
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
 
+	// SignBlocks returns the signatures or leaves of some blocks, as package signature defines them.
+	SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error)
+
 	// Source returns the volume v at a point, as blocksync.SourceAt does.
 	Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source
 

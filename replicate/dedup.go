@@ -9,9 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -317,7 +314,7 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 
 	b.queried += len(wanted)
 	if err != nil || loan.Challenge == nil {
-		b.off = b.off || err == nil || status.Code(err) == codes.Unimplemented
+		b.off = b.off || err == nil
 		b.failed = b.off || b.seeds != seedsPresent
 		return nil
 	}

@@ -1,15 +1,11 @@
 package replicate
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"testing"
-
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -19,39 +15,6 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
-
-// comparingConn adds the calls that compare blocks to a storeConn, and counts the bytes of all
-// calls that carry hashes.
-type comparingConn struct {
-	storeConn
-	blocksync.Points
-}
-
-func (c comparingConn) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
-	reply := new(rpc.LeavesReply)
-	return reply, c.storeConn.Invoke(ctx, "", r, reply)
-}
-
-func (c comparingConn) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) (err error) {
-	var result proto.Message
-	switch r := request.(type) {
-	case *rpc.SumBlocksRequest:
-		result, err = blocksync.Server{Points: c}.SumBlocks(ctx, r)
-	case *rpc.CompareBlocksRequest:
-		result, err = blocksync.Server{Points: c}.CompareBlocks(ctx, r)
-	case *rpc.LeavesRequest:
-		result, err = c.Leaves(ctx, r)
-	default:
-		return c.storeConn.Invoke(ctx, method, request, reply)
-	}
-
-	if err == nil {
-		c.store.hashBytes.Add(int64(proto.Size(request.(proto.Message)) + proto.Size(result)))
-		proto.Merge(reply.(proto.Message), result)
-	}
-
-	return err
-}
 
 // similarVolume offers itself for every volume.
 type similarVolume blocksync.Local
@@ -90,7 +53,6 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 	for _, size := range []int{4<<20 + 512, 32<<20 + 512} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			r := newVMRigOf(t, size)
-			r.store.compares.Store(true)
 
 			step := func(name string, limit int64, do func()) {
 				r.overwrite(size/3, 3*leaf.BlockSize, 16)
@@ -172,7 +134,6 @@ func TestStagedRoundWithAnUnlistedChange(t *testing.T) {
 //weir:extra
 func TestAdoptionWithMisleadingHashes(t *testing.T) {
 	r := newVMRig(t)
-	r.store.compares.Store(true)
 	hollow := similarImage(vmDiskBytes, flat(make([]byte, vmDiskBytes)).ReadAt)
 	hollow.DataFrom = func(_, end int64) int64 { return end }
 	r.adopt(hollow)

@@ -201,7 +201,7 @@ type lying struct {
 }
 
 func (l lying) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
-	l.storeConn = storeConn{store: l.store, point: p, volume: v.Volume}
+	l.storeConn = storeConn{storeVolume: storeVolume{l.store, p, v.Volume}}
 	return blocksync.SourceAt(l, p, v, near)
 }
 

@@ -40,7 +40,6 @@ type store struct {
 	kept    []ident.Point
 	content map[ident.VolumeID][]byte
 
-	compares  atomic.Bool  // sources use a comparingConn
 	hashBytes atomic.Int64 // which counts here
 
 	// fault, if set, is called before and after the effect of each call and may fail it.
@@ -278,9 +277,12 @@ func (r *rig) volume(name string, size int64) *intercept.Volume {
 func (r *rig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop, r.done = cancel, make(chan error, 1)
-	provider := Provider(r.store)
+	provider, content := Provider(r.store), Content(r.store)
 	if r.slow != nil {
 		provider = r.slow
+	}
+	if signing, ok := r.slow.(*signingStore); ok {
+		content = signing
 	}
 
 	r.ship = NewShipper(Options{
@@ -294,7 +296,7 @@ func (r *rig) start() {
 		Term:        r.term,
 		OnTerm:      func(term uint64) error { r.term = term; return nil },
 		Act:         r.act,
-		Content:     r.store,
+		Content:     content,
 		OnAct:       func() error { r.acted++; return nil },
 	})
 

@@ -2,13 +2,10 @@ package replicate
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -17,18 +14,10 @@ import (
 	"github.com/weirstor/weir/replicate/signature"
 )
 
-// signer is implemented by a Provider that computes signatures itself.
-type signer interface {
-	SignBlocks(context.Context, *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error)
-}
-
-// SignBlocks asks a node for signatures or leaves.
+// SignBlocks implements Content.
 func (r *Remote) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error) {
 	return rpc.NewSignaturesClient(r.client).SignBlocks(ctx, q)
 }
-
-// fetchesInFlight is the number of concurrent reads from a node that computes no signatures.
-const fetchesInFlight = 16
 
 // signsInFlight is the number of concurrent requests for signatures, which hide the delay of the
 // link.
@@ -88,7 +77,7 @@ func (s *Shipper) signBlocks(v *PointView, q *rpc.SignBlocksRequest) ([]byte, er
 	defer cancel()
 
 	q.Point, q.Volume, q.Size = rpc.FromPoint(v.point), v.volume.UUID[:], v.size
-	reply, err := s.askSigner(ctx, v, q)
+	reply, err := v.content.SignBlocks(ctx, q)
 	switch {
 	case err == nil:
 		return reply.GetHashes(), nil
@@ -97,31 +86,4 @@ func (s *Shipper) signBlocks(v *PointView, q *rpc.SignBlocksRequest) ([]byte, er
 	}
 
 	return nil, fmt.Errorf("hashes of volume %s at %s: %s", v.volume, v.point, err.Error()) // not wrapped: it is no error of the session
-}
-
-func (s *Shipper) askSigner(ctx context.Context, v *PointView, q *rpc.SignBlocksRequest) (*rpc.SignBlocksReply, error) {
-	if p, ok := s.opt.Provider.(signer); ok {
-		if reply, err := p.SignBlocks(ctx, q); status.Code(err) != codes.Unimplemented && !errors.Is(err, rpc.ErrTooOld) {
-			return reply, err
-		}
-	}
-	q.Outline = false // a second step would fetch the blocks again
-	return signature.Answer(ctx, pointCalls{v}, q, fetchesInFlight)
-}
-
-// pointCalls is the signature.Reader for one volume at one point.
-type pointCalls struct{ v *PointView }
-
-func (c pointCalls) ReadPoint(ctx context.Context, q *rpc.ReadPointRequest) (*rpc.ReadPointReply, error) {
-	b, err := c.v.content.ReadPoint(ctx, c.v.point, c.v.volume, q.GetOffset(), int(q.GetLength()))
-	return &rpc.ReadPointReply{Data: b}, err
-}
-
-func (c pointCalls) Leaves(ctx context.Context, q *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
-	leaves, err := c.v.content.Leaves(ctx, c.v.point, c.v.volume, q.GetFirst(), int(q.GetCount()))
-	reply := new(rpc.LeavesReply)
-	for _, l := range leaves {
-		reply.Leaves = binary.LittleEndian.AppendUint64(reply.Leaves, uint64(l))
-	}
-	return reply, err
 }

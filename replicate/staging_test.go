@@ -11,10 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/replicate/signature"
 )
 
-// signingStore is a store that computes signatures, as a node does.
+// signingStore is a store that counts its requests for signatures, and lets them time out.
 type signingStore struct {
 	*store
 	calls    atomic.Int64
@@ -28,11 +27,7 @@ func (s *signingStore) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest)
 		s.down.Store(s.isOutage)
 		return nil, context.DeadlineExceeded
 	}
-	point, err := rpc.ToPoint(q.GetPoint())
-	if err != nil {
-		return nil, err
-	}
-	return signature.Answer(ctx, pointCalls{&PointView{ctx, s.store, point, ident.VolumeID{UUID: ident.UUID(q.GetVolume())}, q.GetSize()}}, q, 1)
+	return s.store.SignBlocks(ctx, q)
 }
 
 func (s *signingStore) CheckSession(ctx context.Context, g ident.GroupID, term uint64, head ident.Point) error {
@@ -42,7 +37,7 @@ func (s *signingStore) CheckSession(ctx context.Context, g ident.GroupID, term u
 	return s.store.CheckSession(ctx, g, term, head)
 }
 
-// sign restarts the shipper with a provider that computes signatures.
+// sign restarts the shipper with s as its provider.
 func (r *vmRig) sign(s *signingStore) {
 	r.must(r.halt())
 	s.store, r.slow = r.store, s

@@ -244,7 +244,6 @@ func TestWithoutCopyDetectsEncryption(t *testing.T) {
 //weir:race-soak-only
 func TestWithoutCopyRandom(t *testing.T) {
 	r := newVMRig(t)
-	r.sign(new(signingStore))
 	steps, rollBack := 150, r.store.state()
 	if testing.Short() {
 		steps = 25

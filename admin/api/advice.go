@@ -3,7 +3,6 @@ package api
 import (
 	"strings"
 
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -21,11 +20,9 @@ type AdviceLine struct {
 	Command bool
 }
 
-// AdviceLines splits advice into its sentences and commands. Besides the lines that Step makes, it
-// finds the commands that daemons of release 0.6.0 and earlier put after a colon in a sentence, as
-// in "finish it with: weir migrate cutover; or cancel it".
+// AdviceLines splits advice into its sentences and commands.
 func AdviceLines(advice string) (lines []AdviceLine) {
-	for line := range strings.Lines(legacytext.AdviceSteps(advice)) {
+	for line := range strings.Lines(advice) {
 		if text, isCommand := shell.CutCommand(strings.TrimSuffix(line, "\n")); text != "" {
 			lines = append(lines, AdviceLine{text, isCommand})
 		}
@@ -57,5 +54,5 @@ func CauseAndAdvice(err error) string {
 // SplitObstacle is the inverse of Obstacle.
 func SplitObstacle(text string) (cause, advice string) {
 	cause, advice, _ = strings.Cut(text, "\n")
-	return strings.TrimSuffix(cause, ":"), advice // the first line of a daemon before release 0.7.0 may introduce a command
+	return strings.TrimSuffix(cause, ":"), advice // a stored first line may introduce a command
 }

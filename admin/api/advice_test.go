@@ -9,17 +9,15 @@ import (
 
 func TestAdviceLines(t *testing.T) {
 	cases := map[string][]AdviceLine{
-		"":                                  nil,
-		"weir wait says why":                {{"weir wait says why", false}},
-		Step("run", "echo a: weir b; c"):    {{"run:", false}, {"echo a: weir b; c", true}},
-		"run: weir wait a.b; or wait":       {{"run:", false}, {"weir wait a.b", true}, {"or wait", false}},
-		"a: weir x, or b: weir y. --z":      {{"a:", false}, {"weir x", true}, {"or b:", false}, {"weir y. --z", true}},
-		`set: weir group limit "a; b"; end`: {{"set:", false}, {`weir group limit "a; b"`, true}, {"end", false}},
+		"":                                    nil,
+		"weir wait says why":                  {{"weir wait says why", false}},
+		Step("run", "echo a: weir b; c"):      {{"run:", false}, {"echo a: weir b; c", true}},
+		Steps(Step("a", "weir x"), "or wait"): {{"a:", false}, {"weir x", true}, {"or wait", false}},
 	}
 
 	for _, path := range []string{"/a; b", "/it's, here", `/a\`, `/"a. b`, "/a\n'; b"} {
 		command := "weir disk add web raw " + shell.Word(path)
-		cases["add: "+command+"; or not"] = []AdviceLine{{"add:", false}, {command, true}, {"or not", false}}
+		cases[Steps(Step("add", command), "or not")] = []AdviceLine{{"add:", false}, {command, true}, {"or not", false}}
 	}
 
 	for advice, want := range cases {

@@ -11,7 +11,6 @@ import (
 // Alert is a current or past problem.
 type Alert struct {
 	Rule    string    `json:"rule"`
-	Alias   string    `json:"alias,omitempty" doc:"second name of the rule, under which receivers and metrics also get the alert"`
 	Level   string    `json:"level" enum:"warning,error"`
 	Subject string    `json:"subject" doc:"volume, group, node, disk, directory or file"`
 	Group   string    `json:"group,omitempty" doc:"the group of the subject; absent: it belongs to none"`

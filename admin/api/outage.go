@@ -24,11 +24,6 @@ const ReconnectAction = "check the provider nodes and the link; replication resu
 var LeaderUnreachableAction = Step("check the route and the firewall between this gateway and that node; "+
 	"to resume replication meanwhile, run on a provider node", "weir cluster transfer")
 
-// OutageAction is the former wording of ReconnectAction.
-//
-// Deprecated: Use ReconnectAction.
-const OutageAction = "look at the provider nodes and at the link; it catches up by itself when they are back"
-
 // Unreached reports whether the cluster has been tried and is unreachable. o may be nil.
 func (o *Outage) Unreached() bool { return o != nil && o.Reason != "" && !o.Slow }
 

@@ -70,9 +70,6 @@ func (r Recovery) Health() Health {
 			return Health{State: HealthDegraded, Rule: p.Rule, Reason: p.Text, Action: p.Action}
 		}
 	}
-	if r.AtRisk() && len(r.Problems) == 0 { // daemons before 0.5.0 list no problems
-		return Health{State: HealthDegraded, Rule: r.Rule, Reason: r.Reason, Action: r.Action}
-	}
 	return Health{State: HealthOK}
 }
 

@@ -46,12 +46,6 @@ func (v ServedVolume) Volume() Volume {
 const DetachFirstAdvice = "A host that has attached a volume from the old gateway must first remove that attachment with the commands below. " +
 	"Its cache is outdated, and it would log in there again, also after a reboot. The target names, WWNs, access rules and secrets are the same as at home."
 
-// ServedHostAdvice is the advice that earlier releases print.
-//
-// Deprecated: A reboot does not remove a login. Use DetachFirstAdvice.
-const ServedHostAdvice = "A host that still has a volume attached from the old gateway must first unmount and detach it, or reboot, " +
-	"because its cache is outdated. The target names, WWNs, access rules and secrets are the same as at home."
-
 // FailbackCommand returns the command that brings the group home.
 func (s Served) FailbackCommand() string { return "weir failback " + shell.Word(s.Home) }
 

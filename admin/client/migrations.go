@@ -43,11 +43,6 @@ func (c *Client) Failback(ctx context.Context, group string) (api.Failback, erro
 	return Do(ctx, c, calls.GetFailback, calls.OfGroup{Group: group})
 }
 
-// StartFailback starts the failback of a group.
-func (c *Client) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
-	return Do(ctx, c, calls.StartFailback, calls.ToGroup[api.FailbackStart]{Group: group, Body: in})
-}
-
 // StopFailback cancels the failback of a group.
 func (c *Client) StopFailback(ctx context.Context, group string) error {
 	_, err := Do(ctx, c, calls.StopFailback, calls.OfGroup{Group: group})

@@ -146,7 +146,7 @@ func (f *failover) allowed() error {
 			"a migration at the gateway loses nothing; to fail over anyway, add --force")
 	}
 
-	return api.Advise(fmt.Errorf("%w: it is not known whether gateway %s is running, because nodes have just started, are unreachable, or run an older version", api.ErrConflict, f.plan.Gateway),
+	return api.Advise(fmt.Errorf("%w: it is not known whether gateway %s is running, because nodes have just started or are unreachable", api.ErrConflict, f.plan.Gateway),
 		"%s", api.Step("if you know that it is gone, add --force; otherwise check the nodes and try again", "weir cluster status"))
 }
 

@@ -11,9 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -97,12 +94,6 @@ func (p *planMove) call(ctx context.Context, r *rpc.MovePlanRequest) error {
 	r.Machines, r.Hosts = p.in.Machines, p.in.Hosts
 
 	reply, err := rpc.NewPlansClient(set.Cluster.Conn).MovePlan(ctx, r)
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("%w: it does not support recovery plans", rpc.ErrTooOld)
-	} else if err == nil && !p.in.All() && !reply.GetSelected() {
-		err = fmt.Errorf("%w: it can move only a whole plan", rpc.ErrTooOld)
-	}
-
 	if err != nil {
 		return apierr.FromCluster(err)
 	}

@@ -95,8 +95,8 @@ func explainJoin(err error, token link.Token) error {
 		"check that it is running, and that no firewall blocks TCP port %d between the two gateways", token.Primary.Port())
 }
 
-// FetchSettings returns the settings of the primary that has created the token, or an error that
-// matches link.ErrNoSettings. It changes nothing. dir is Options.Dir.
+// FetchSettings returns the settings of the primary that has created the token. It changes
+// nothing. dir is Options.Dir.
 func FetchSettings(ctx context.Context, dir string, token link.Token) (link.Settings, error) {
 	// After an interrupted set-up, the token is valid only with the key that has used it.
 	key := link.NewKey()
@@ -107,10 +107,10 @@ func FetchSettings(ctx context.Context, dir string, token link.Token) (link.Sett
 	}
 
 	settings, err := link.FetchSettings(ctx, key, token)
-	if err != nil && !errors.Is(err, link.ErrNoSettings) {
+	if err != nil {
 		return settings, explainJoin(err, token)
 	}
-	return settings, err
+	return settings, nil
 }
 
 // HasJoined reports whether dir holds the state of a member of the token's pair.

@@ -40,7 +40,7 @@ var errShort = errors.New("this gateway is short of disk space")
 
 // disk is the state of the file system that holds a member's volumes.
 type disk struct {
-	space *api.Space // nil if it is unknown, as for a partner with an older release
+	space *api.Space // nil if it is unknown
 	full  bool       // the mirror has failed for lack of space, and has not caught up since
 
 	restarting bool // the member has just left, presumably because the disk is full

@@ -48,12 +48,9 @@ func (p *planner) joinPair(ctx context.Context, text string) error {
 
 	// The token ends when the gateways first connect, which they do only after a complete set-up.
 	shared, err := pair.FetchSettings(ctx, p.pairDir(), token)
-	olderPrimary := errors.Is(err, link.ErrNoSettings)
 	switch {
 	case err != nil && joined && g.exists:
 		return nil
-	case olderPrimary:
-		p.Warn("the primary runs an older release, which does not send its settings and hooks; weir pair status names those that differ")
 	case err != nil:
 		return err
 	case g.identity != nil: // this is a new token, for the replacement of this gateway
@@ -71,9 +68,6 @@ func (p *planner) joinPair(ctx context.Context, text string) error {
 		}, "Join the gateway at %s as its secondary, for the service address %s.", token.Primary.Addr(), token.Address)
 	}
 
-	if olderPrimary {
-		return nil
-	}
 	p.installFiles(shared.Files)
 	return p.inherit(shared.Config, token.Address)
 }

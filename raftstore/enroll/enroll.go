@@ -60,7 +60,7 @@ func enrollAt(ctx context.Context, t Token, addr string, req Request) (*Reply, e
 	})
 	if err != nil {
 		if strings.Contains(err.Error(), "no application protocol") {
-			return nil, fmt.Errorf("it does not accept join tokens, or runs an older version: %w", err)
+			return nil, fmt.Errorf("it does not accept join tokens: %w", err)
 		}
 		return nil, err
 	}

@@ -25,7 +25,7 @@ const (
 
 	// automaticLevel is the highest level that the leader enables unasked. It is that of the
 	// previous release, to which a cluster can therefore go back until it uses a later level.
-	automaticLevel = meta.LevelServing
+	automaticLevel = meta.LevelJournal
 )
 
 // OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.
@@ -106,14 +106,13 @@ func (l *Levels) upgrade(want uint32) (err error) {
 	return cmp.Or(failed, err)
 }
 
-// EnableJournal enables meta.LevelJournal, unless a member is known not to support it. An
-// unreachable member does not prevent that, because a recovery may need the journal while a site is
-// lost. Only the leader may call it.
-func (l *Levels) EnableJournal(ctx context.Context) error {
+// EnableJournal enables meta.LevelJournal even if a member has been unreachable since the upgrade,
+// because a recovery may need the journal while a site is lost. Only the leader may call it.
+func (l *Levels) EnableJournal() error {
 	if consensus.View(l.raft, (*meta.State).Level) >= meta.LevelJournal {
 		return nil
 	}
-	if err := l.CheckJournal(ctx); err != nil {
+	if err := l.CheckJournal(); err != nil {
 		return err
 	}
 	_, err := l.raft.Propose(&meta.Upgrade{Level: meta.LevelJournal})
@@ -121,11 +120,11 @@ func (l *Levels) EnableJournal(ctx context.Context) error {
 }
 
 // CheckJournal returns the error with which EnableJournal would refuse.
-func (l *Levels) CheckJournal(ctx context.Context) error {
-	if consensus.View(l.raft, (*meta.State).Level) < automaticLevel {
-		return fmt.Errorf("%w: not all nodes have reported that they support metadata level %d", rpc.ErrTooOld, automaticLevel)
+func (l *Levels) CheckJournal() error {
+	if consensus.View(l.raft, (*meta.State).Level) < meta.LevelServing {
+		return fmt.Errorf("%w: not all nodes have reported that they support metadata level %d", rpc.ErrTooOld, meta.LevelServing)
 	}
-	return l.RequireLevel(ctx, meta.LevelJournal)
+	return nil
 }
 
 // RequireEnabled enables level want, which must lie between LevelLocks and automaticLevel, or

@@ -29,8 +29,7 @@ type bottleneck struct {
 	link, compress float64 // recent seconds for each block; compress is that of full compression
 }
 
-// observe records a reply with the given number of blocks. Release 0.4.0 reports no times, so that
-// all of took counts for the link.
+// observe records a reply with the given number of blocks.
 func (b *bottleneck) observe(reply *rpc.ReadBlocksReply, blocks int, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -35,7 +35,7 @@ func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*
 	c := new(Changes)
 	for off := int64(0); off < s.size; {
 		request := &rpc.ChangedBlocksRequest{Point: newer, Volume: s.volume.UUID[:], Since: older, Offset: off}
-		reply, err := call(ctx, s, request, rpc.BlocksClient.ChangedBlocks, Server.ChangedBlocks)
+		reply, err := rpc.NewBlocksClient(s.conn).ChangedBlocks(ctx, request)
 		if err != nil {
 			return nil, err
 		}

@@ -156,7 +156,7 @@ func (s *Source) fetchInto(ctx context.Context, data []byte, blocks []int64, fas
 	}
 
 	began := time.Now()
-	reply, err := call(ctx, s, request, rpc.BlocksClient.ReadBlocks, Server.ReadBlocks)
+	reply, err := rpc.NewBlocksClient(s.conn).ReadBlocks(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -7,9 +7,6 @@ import (
 	"iter"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -75,9 +72,7 @@ func (s *Source) narrow(ctx context.Context, c candidates, mode Mode, spans []in
 		}
 
 		reply, err := rpc.NewBlocksClient(s.conn).SumBlocks(ctx, s.sumRequest(c.blocks, mode, n))
-		if status.Code(err) == codes.Unimplemented {
-			return s.narrowAtOldNode(ctx, c, mode)
-		} else if err != nil {
+		if err != nil {
 			return c, err
 		}
 
@@ -90,27 +85,6 @@ func (s *Source) narrow(ctx context.Context, c candidates, mode Mode, spans []in
 	}
 
 	return c, nil
-}
-
-// narrowAtOldNode is narrow for a node before release 0.5.0, which sums only stored leaves, in
-// spans of one length.
-func (s *Source) narrowAtOldNode(ctx context.Context, c candidates, mode Mode) (candidates, error) {
-	if mode != Stored {
-		return c, nil
-	}
-
-	var sums []leaf.Leaf
-	for blocks := range slices.Chunk(c.blocks, compareBlocks) {
-		spans, err := s.spans(ctx, blocks, nil)
-		if err != nil {
-			return c, err
-		}
-		for _, x := range spans {
-			sums = append(sums, leaf.Leaf(x.sum))
-		}
-	}
-
-	return c.without(sums, spanBlocks), nil
 }
 
 func (s *Source) sumRequest(blocks []int64, mode Mode, span int) *rpc.SumBlocksRequest {
@@ -212,7 +186,7 @@ func (s *Source) wanted(ctx context.Context, c candidates, mostDiffer bool) ([]l
 // fetchLeaves returns the leaves of ascending blocks at the point.
 func (s *Source) fetchLeaves(ctx context.Context, blocks []int64, mode Mode) (leaves []leaf.Leaf, _ error) {
 	for part := range slices.Chunk(blocks, compareBlocks) {
-		reply, err := call(ctx, s, s.sumRequest(part, mode, 1), rpc.BlocksClient.SumBlocks, Server.SumBlocks)
+		reply, err := rpc.NewBlocksClient(s.conn).SumBlocks(ctx, s.sumRequest(part, mode, 1))
 		if err != nil {
 			return nil, err
 		}
@@ -226,18 +200,21 @@ func (s *Source) fetchLeaves(ctx context.Context, blocks []int64, mode Mode) (le
 	return leaves, nil
 }
 
-// spans has the provider compare some blocks with the short hashes of have, which may be nil.
+// spans has the provider compare some blocks with the short hashes of have.
 func (s *Source) spans(ctx context.Context, blocks []int64, have []leaf.Leaf) (spans []span, err error) {
-	request := &rpc.CompareBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks))}
-	if have != nil {
-		var hashes []byte
-		for _, l := range have {
-			hashes = binary.LittleEndian.AppendUint16(hashes, shortHash(l))
-		}
-		request.Hashes = compress(hashes)
+	var hashes []byte
+	for _, l := range have {
+		hashes = binary.LittleEndian.AppendUint16(hashes, shortHash(l))
 	}
 
-	reply, err := call(ctx, s, request, rpc.BlocksClient.CompareBlocks, Server.CompareBlocks)
+	request := &rpc.CompareBlocksRequest{
+		Point:  s.point,
+		Volume: s.volume.UUID[:],
+		Blocks: encodeRuns(runsOf(blocks)),
+		Hashes: compress(hashes),
+	}
+
+	reply, err := rpc.NewBlocksClient(s.conn).CompareBlocks(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -258,5 +235,5 @@ func (s *Source) Leaves() blockdiff.Source {
 }
 
 func (s *Source) leaves(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, error) {
-	return leafReader{s.localServer().Points, s.point, s.volume.UUID[:], Stored}.read(ctx, runs)
+	return leafReader{remotePoints{rpc.NewProviderClient(s.conn)}, s.point, s.volume.UUID[:], Stored}.read(ctx, runs)
 }

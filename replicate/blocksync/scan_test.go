@@ -57,7 +57,6 @@ type tableNode struct {
 	grpc.ClientConnInterface
 	Points
 
-	release      int        // the minor version
 	index, data  table      // the stored leaves, and those of the stored data
 	damaged      ranges.Set // blocks
 	bytes, calls atomic.Int64
@@ -81,13 +80,9 @@ func (n *tableNode) Invoke(ctx context.Context, method string, request, reply an
 	err := status.Error(codes.Unimplemented, method)
 	switch r := request.(type) {
 	case *rpc.SumBlocksRequest:
-		if n.release >= 5 {
-			result, err = Server{Points: n}.SumBlocks(ctx, r)
-		}
+		result, err = Server{Points: n}.SumBlocks(ctx, r)
 	case *rpc.CompareBlocksRequest:
-		if n.release >= 4 {
-			result, err = Server{Points: n}.CompareBlocks(ctx, r)
-		}
+		result, err = Server{Points: n}.CompareBlocks(ctx, r)
 	case *rpc.LeavesRequest:
 		result, err = n.Leaves(ctx, r)
 	case *rpc.PointExtentsRequest:
@@ -180,14 +175,12 @@ func TestScanAgreesWithPlainComparison(t *testing.T) {
 			}
 		}
 
-		for release := 3; release <= 5; release++ {
-			for name, c := range comparisonKinds {
-				c.Local, c.Only = here.local(), only
-				got := (&tableNode{release: release, index: there[:size:size], data: there[:size:size]}).scan(t, c)
-				if !slices.Equal(got.Data, data) || !slices.Equal(got.Zero, zero) || only == nil && got.Bytes != here.size() {
-					t.Fatalf("round %d, release 0.%d, %s: %d and %d blocks differ in %d bytes, want %d and %d in %d",
-						round, release, name, len(got.Data), len(got.Zero), got.Bytes, len(data), len(zero), here.size())
-				}
+		for name, c := range comparisonKinds {
+			c.Local, c.Only = here.local(), only
+			got := (&tableNode{index: there[:size:size], data: there[:size:size]}).scan(t, c)
+			if !slices.Equal(got.Data, data) || !slices.Equal(got.Zero, zero) || only == nil && got.Bytes != here.size() {
+				t.Fatalf("round %d, %s: %d and %d blocks differ in %d bytes, want %d and %d in %d",
+					round, name, len(got.Data), len(got.Zero), got.Bytes, len(data), len(zero), here.size())
 			}
 		}
 	}
@@ -204,15 +197,7 @@ func TestScanTrafficFollowsDifferences(t *testing.T) {
 		}
 
 		for name, c := range comparisonKinds {
-			equal, changed := &tableNode{
-				release: 5,
-				index:   there,
-				data:    there,
-			}, &tableNode{
-				release: 5,
-				index:   there,
-				data:    there,
-			}
+			equal, changed := &tableNode{index: there, data: there}, &tableNode{index: there, data: there}
 
 			c.Local = there.local()
 			equal.scan(t, c)
@@ -230,31 +215,25 @@ func TestScanTrafficFollowsDifferences(t *testing.T) {
 
 // The node's index equals the local volume, but its data does not.
 func TestScanReadsTheProvidersData(t *testing.T) {
-	for release := 4; release <= 5; release++ {
-		index := filledTable(t, 5000)
-		n := &tableNode{release: release, index: index, data: slices.Clone(index)}
-		n.data[4500]++
+	index := filledTable(t, 5000)
+	n := &tableNode{index: index, data: slices.Clone(index)}
+	n.data[4500]++
 
-		for _, mode := range []Mode{Computed, Readable} {
-			if got := n.scan(t, Comparison{Local: index.local(), Mode: mode}); !slices.Equal(got.Data, []int64{4500}) || got.Damage != nil {
-				t.Errorf("release 0.%d, mode %d: blocks %v differ: %v", release, mode, got.Data, got.Damage)
-			}
+	for _, mode := range []Mode{Computed, Readable} {
+		if got := n.scan(t, Comparison{Local: index.local(), Mode: mode}); !slices.Equal(got.Data, []int64{4500}) || got.Damage != nil {
+			t.Errorf("mode %d: blocks %v differ: %v", mode, got.Data, got.Damage)
 		}
+	}
 
-		n.damaged.Add(1500, 1)
-		if got := n.scan(t, Comparison{Local: index.local(), Mode: Computed}); !slices.Equal(got.Data, append(sequence(1024, 2048), 4500)) || got.Damage == nil {
-			t.Errorf("release 0.%d: %d blocks differ around damage: %v", release, len(got.Data), got.Damage)
-		}
+	n.damaged.Add(1500, 1)
+	if got := n.scan(t, Comparison{Local: index.local(), Mode: Computed}); !slices.Equal(got.Data, append(sequence(1024, 2048), 4500)) || got.Damage == nil {
+		t.Errorf("%d blocks differ around damage: %v", len(got.Data), got.Damage)
 	}
 }
 
 func TestScanStopsAtAnError(t *testing.T) {
 	v, visits := filledTable(t, 8*compareBlocks), 0
-	err := (&tableNode{
-		release: 5,
-		index:   v,
-		data:    v,
-	}).source().Scan(t.Context(), Comparison{Local: v.local(), Mode: Computed}, func(*Batch) error {
+	err := (&tableNode{index: v, data: v}).source().Scan(t.Context(), Comparison{Local: v.local(), Mode: Computed}, func(*Batch) error {
 		visits++
 		return target.ErrIO
 	})

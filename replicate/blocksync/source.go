@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -95,22 +93,6 @@ func (s *Source) Received() int64 { return s.received.Load() }
 // Totals returns the uncompressed size of the blocks that came from the provider so far, and of
 // those that came from near.
 func (s *Source) Totals() (fetched, near int64) { return s.fetched.Load(), s.reused.Load() }
-
-// call makes a call of the service Blocks. For a node that lacks the call, it runs on this side of
-// the link.
-func call[Request, Reply any](ctx context.Context, s *Source, r Request, there func(rpc.BlocksClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
-	here func(Server, context.Context, Request) (Reply, error),
-) (Reply, error) {
-	reply, err := there(rpc.NewBlocksClient(s.conn), ctx, r)
-	if status.Code(err) == codes.Unimplemented {
-		return here(s.localServer(), ctx, r)
-	}
-	return reply, err
-}
-
-func (s *Source) localServer() Server {
-	return Server{Points: remotePoints{rpc.NewProviderClient(s.conn)}}
-}
 
 // remotePoints implements Points with calls to the cluster.
 type remotePoints struct{ calls rpc.ProviderClient }

@@ -61,7 +61,7 @@ const (
 	gapOverLink  = 512
 )
 
-// overLink reports whether the gateway stands in for a node that lacks a call.
+// overLink reports whether a gateway reads the leaves from a node.
 func (r leafReader) overLink() bool {
 	_, remote := r.points.(remotePoints)
 	return remote
@@ -105,7 +105,7 @@ func (r leafReader) read(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, err
 }
 
 func (r leafReader) readRun(ctx context.Context, run target.Range) ([]leaf.Leaf, error) {
-	if r.mode == Computed && !r.overLink() { // a hole has no data to read
+	if r.mode == Computed { // a hole has no data to read
 		if stored, err := r.request(ctx, run, Stored); err != nil || blockdiff.AllZero(stored) {
 			return stored, err
 		}

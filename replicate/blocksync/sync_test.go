@@ -80,35 +80,33 @@ func commit(p *pointtest.Provider, content memory, near blocksync.Reader) (*bloc
 func quiet(int64) {}
 
 func TestOnlyDifferencesAreFetched(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		p, rng, disk := &pointtest.Provider{Old: old}, testenv.Rand(t), random(1, 6<<20+512)
-		first, blocks := changed(rng, disk)
-		a, since := commit(p, first, nil)
-		d := must(a.Compare(t.Context(), disk, quiet))
+	p, rng, disk := &pointtest.Provider{}, testenv.Rand(t), random(1, 6<<20+512)
+	first, blocks := changed(rng, disk)
+	a, since := commit(p, first, nil)
+	d := must(a.Compare(t.Context(), disk, quiet))
 
-		if !old && p.Bytes.Load() > int64(len(disk))/1000 {
-			t.Errorf("the comparison took %d bytes", p.Bytes.Load())
-		}
+	if p.Bytes.Load() > int64(len(disk))/1000 {
+		t.Errorf("the comparison took %d bytes", p.Bytes.Load())
+	}
 
-		must(a.Apply(t.Context(), disk, d, quiet))
-		if !bytes.Equal(disk, first) || d.Bytes() != blocks*leaf.BlockSize || a.Received() > d.Bytes() {
-			t.Fatalf("%d blocks differed; found %d bytes, and received %d", blocks, d.Bytes(), a.Received())
-		}
+	must(a.Apply(t.Context(), disk, d, quiet))
+	if !bytes.Equal(disk, first) || d.Bytes() != blocks*leaf.BlockSize || a.Received() > d.Bytes() {
+		t.Fatalf("%d blocks differed; found %d bytes, and received %d", blocks, d.Bytes(), a.Received())
+	}
 
-		second, blocks := changed(rng, first)
-		b, newer := commit(p, second, nil)
-		d = must(b.CompareSince(t.Context(), disk, since, a.State()))
-		must(b.Apply(t.Context(), disk, d, quiet))
+	second, blocks := changed(rng, first)
+	b, newer := commit(p, second, nil)
+	d = must(b.CompareSince(t.Context(), disk, since, a.State()))
+	must(b.Apply(t.Context(), disk, d, quiet))
 
-		if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
-			t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
-		}
+	if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
+		t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
+	}
 
-		d = must(a.CompareSince(t.Context(), disk, newer, b.State()))
-		must(a.Apply(t.Context(), disk, d, quiet))
-		if !bytes.Equal(disk, first) || d.Compared != blocks*leaf.BlockSize {
-			t.Fatalf("%d blocks were undone, and %d bytes were compared", blocks, d.Compared)
-		}
+	d = must(a.CompareSince(t.Context(), disk, newer, b.State()))
+	must(a.Apply(t.Context(), disk, d, quiet))
+	if !bytes.Equal(disk, first) || d.Compared != blocks*leaf.BlockSize {
+		t.Fatalf("%d blocks were undone, and %d bytes were compared", blocks, d.Compared)
 	}
 }
 
@@ -194,25 +192,23 @@ func (m memory) destination(done *int64) blocksync.Destination {
 
 // A volume that has grown returns to an older point, with and without the list of changes.
 func TestSyncToOlderPoint(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		p, before := &pointtest.Provider{Old: old}, random(1, 3<<20+512)
-		after, _ := changed(testenv.Rand(t), slices.Concat(before, random(2, 2<<20)))
-		a, since := commit(p, before, nil)
-		b, _ := commit(p, after, nil)
-		listed := must(b.ChangesSince(t.Context(), since))
-		listed.State = b.State()
+	p, before := &pointtest.Provider{}, random(1, 3<<20+512)
+	after, _ := changed(testenv.Rand(t), slices.Concat(before, random(2, 2<<20)))
+	a, since := commit(p, before, nil)
+	b, _ := commit(p, after, nil)
+	listed := must(b.ChangesSince(t.Context(), since))
+	listed.State = b.State()
 
-		for changes, total := range map[*blocksync.Changes]int64{nil: int64(len(after)), listed: listed.Bytes} {
-			disk, done := slices.Clone(after), int64(0)
-			err := a.Sync(t.Context(), disk.destination(&done), changes)
-			if err != nil || !bytes.Equal(disk, slices.Concat(before, make(memory, 2<<20))) || done != total {
-				t.Errorf("old node %t, with changes %t: progress %d of %d: %v", old, changes != nil, done, total, err)
-			}
+	for changes, total := range map[*blocksync.Changes]int64{nil: int64(len(after)), listed: listed.Bytes} {
+		disk, done := slices.Clone(after), int64(0)
+		err := a.Sync(t.Context(), disk.destination(&done), changes)
+		if err != nil || !bytes.Equal(disk, slices.Concat(before, make(memory, 2<<20))) || done != total {
+			t.Errorf("with changes %t: progress %d of %d: %v", changes != nil, done, total, err)
 		}
+	}
 
-		if err := a.Sync(t.Context(), after.destination(new(int64)), &blocksync.Changes{State: b.State()}); !errors.Is(err, blocksync.ErrMismatch) {
-			t.Errorf("with incomplete changes: %v", err)
-		}
+	if err := a.Sync(t.Context(), after.destination(new(int64)), &blocksync.Changes{State: b.State()}); !errors.Is(err, blocksync.ErrMismatch) {
+		t.Errorf("with incomplete changes: %v", err)
 	}
 }
 
@@ -232,24 +228,22 @@ func TestSyncWithDamage(t *testing.T) {
 
 func TestReadPointIsCompressed(t *testing.T) {
 	text := bytes.Repeat([]byte("one more line\n"), 10_000)
-	for _, old := range []bool{false, true} {
-		p := &pointtest.Provider{Old: old}
-		info := p.Commit(map[string][]byte{"v": text})
-		for _, x := range []target.Range{{Len: int64(len(text))}, {Off: 4095, Len: 2}, {Off: 5000, Len: 70_000}, {Off: 7}} {
-			request := &rpc.ReadPointRequest{
-				Point:  info.Point,
-				Volume: info.Volumes[0].Volume,
-				Offset: x.Off,
-				Length: uint32(x.Len),
-			}
-			if got := must(blocksync.NewProviderClient(p).ReadPoint(t.Context(), request)); !bytes.Equal(got.Data, text[x.Off:x.End()]) {
-				t.Errorf("old node %t: %v has other content", old, x)
-			}
+	p := &pointtest.Provider{}
+	info := p.Commit(map[string][]byte{"v": text})
+	for _, x := range []target.Range{{Len: int64(len(text))}, {Off: 4095, Len: 2}, {Off: 5000, Len: 70_000}, {Off: 7}} {
+		request := &rpc.ReadPointRequest{
+			Point:  info.Point,
+			Volume: info.Volumes[0].Volume,
+			Offset: x.Off,
+			Length: uint32(x.Len),
 		}
+		if got := must(blocksync.NewProviderClient(p).ReadPoint(t.Context(), request)); !bytes.Equal(got.Data, text[x.Off:x.End()]) {
+			t.Errorf("%v has other content", x)
+		}
+	}
 
-		if !old && p.Bytes.Load() > 2000 {
-			t.Errorf("the reads took %d bytes", p.Bytes.Load())
-		}
+	if p.Bytes.Load() > 2000 {
+		t.Errorf("the reads took %d bytes", p.Bytes.Load())
 	}
 }
 

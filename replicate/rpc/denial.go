@@ -2,9 +2,8 @@ package rpc
 
 import "github.com/weirstor/weir/target/errkind"
 
-// Authorisation errors. Both are sent as an ErrBadRequest with a marker. An older build that does
-// not know the marker sees ErrBadRequest, and so abandons a restore instead of retrying forever
-// with its volumes closed.
+// Authorisation errors. Both are sent as an ErrBadRequest with a marker. Callers treat them like
+// any ErrBadRequest, and so abandon a restore instead of retrying forever with its volumes closed.
 var (
 	// ErrDenied means that the caller is not permitted to make the call or to access its object. It
 	// wraps ErrBadRequest.

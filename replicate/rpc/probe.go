@@ -145,8 +145,7 @@ func (c *Client) otherLeader(ctx context.Context, addr string) string {
 	return ""
 }
 
-// probeNode asks the node at addr for the leader, over a separate connection. An Unimplemented
-// reply counts as success, because it shows that the node is alive and runs an older version.
+// probeNode asks the node at addr for the leader, over a separate connection.
 func (c *Client) probeNode(ctx context.Context, addr string) (*LeadReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -157,11 +156,7 @@ func (c *Client) probeNode(ctx context.Context, addr string) (*LeadReply, error)
 	}
 	defer func() { _ = cc.Close() }() // the connection is no longer needed
 
-	r, err := NewClusterClient(cc).Lead(ctx, &LeadRequest{})
-	if unimplemented(err) {
-		return &LeadReply{}, nil
-	}
-	return r, err
+	return NewClusterClient(cc).Lead(ctx, &LeadRequest{})
 }
 
 func unimplemented(err error) bool { return status.Code(err) == codes.Unimplemented }

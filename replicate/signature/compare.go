@@ -25,8 +25,7 @@ type Result struct {
 type Comparison struct {
 	New  codec.View
 	Seed uint64
-	// Ask adds the point and the volume to a request, and returns the hashes of the reply. As a
-	// node of release 0.4.0 does, it may answer any request with whole signatures.
+	// Ask adds the point and the volume to a request, and returns the hashes of the reply.
 	Ask func(*rpc.SignBlocksRequest) ([]byte, error)
 }
 
@@ -55,8 +54,8 @@ func (c Comparison) Run(blocks []int64) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(details) != size { // another node may have answered
-		return c.compareWhole(blocks, details)
+	if len(details) != size {
+		return nil, fmt.Errorf("%w: %d bytes of details for %d blocks, want %d", rpc.ErrDamaged, len(details), len(blocks), size)
 	}
 
 	for i := range results {

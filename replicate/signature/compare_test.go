@@ -29,22 +29,20 @@ func (r repeated) ReadPoint(_ context.Context, q *rpc.ReadPointRequest) (*rpc.Re
 }
 
 // compareWithSample returns the Result for a block that replaces the sample, and the bytes of its
-// hashes. A node of release 0.4.0 answers the call with the number oldNode, which counts from 1.
-func compareWithSample(t *testing.T, block []byte, oldNode int) (Result, int) {
+// hashes. With oneStep, it asks for whole signatures.
+func compareWithSample(t *testing.T, block []byte, oneStep bool) (Result, int) {
 	t.Helper()
 	var blocks []int64
 	for i := range int64(twoStepsMin) {
 		blocks = append(blocks, i+i/3)
 	}
 
-	calls, received := 0, 0
+	received := 0
 	results, err := Comparison{
 		New:  repeated{block: block},
 		Seed: Seed(nil),
 		Ask: func(q *rpc.SignBlocksRequest) ([]byte, error) {
-			if calls++; calls == oldNode {
-				q.Outline, q.Differing = false, nil
-			}
+			q.Outline = q.Outline && !oneStep
 			q.Size = 1 << 20
 			reply, err := Answer(t.Context(), repeated{block: sample()}, q, 2)
 			received += len(reply.GetHashes())
@@ -62,11 +60,11 @@ func TestTwoStepsFindAsMuchAsOne(t *testing.T) {
 	for g := range BlockGrains {
 		block[g*grain+70]++
 		changed |= 2 << (g * grainCells)
-		got, received := compareWithSample(t, block, 0)
+		got, received := compareWithSample(t, block, false)
 
-		whole, _ := compareWithSample(t, block, 1)
-		if mixed, _ := compareWithSample(t, block, 2); mixed != whole || whole.Differing.count() != g+1 {
-			t.Errorf("%d edits: a node of release 0.4.0 yields %+v in the first step, and %+v in the second", g+1, whole, mixed)
+		whole, _ := compareWithSample(t, block, true)
+		if whole.Differing.count() != g+1 {
+			t.Errorf("%d edits: whole signatures yield %+v", g+1, whole)
 		}
 		if clear(whole.Grains[g+1:]); g < refinedMax {
 			whole.Equal = ^changed
@@ -82,7 +80,7 @@ func TestEqualShortHashProvesNothing(t *testing.T) {
 	for i := uint64(0); i == 0 || shortHash(block, 0, Seed(nil)) != want; i++ {
 		binary.LittleEndian.PutUint64(block, i)
 	}
-	if got, _ := compareWithSample(t, block, 0); got.Equal&1 != 0 {
+	if got, _ := compareWithSample(t, block, false); got.Equal&1 != 0 {
 		t.Error("a changed cell counts as equal")
 	}
 }

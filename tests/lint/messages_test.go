@@ -18,7 +18,7 @@ var (
 // readsMessages lists the files that may search messages for certain words, with the reason.
 var readsMessages = map[string]string{
 	"admin/api/problem.go":                   "Problem.Cause, which formats a message",
-	"admin/legacytext/legacytext.go":         "earlier releases",
+	"appliance/internal/machines/fitness.go": "stored definitions",
 	"admin/strict/decode.go":                 "the YAML parser",
 	"appliance/plans/planrun/platform.go":    "libvirt",
 	"appliance/transfer/importer/image.go":   "qemu-img",

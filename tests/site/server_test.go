@@ -3,7 +3,11 @@ package site
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/protect/remote"
 	"github.com/weirstor/weir/classify/fs/fstest"
+	"github.com/weirstor/weir/target/release"
 )
 
 func init() {
@@ -50,8 +55,20 @@ func (m *server) addDisk(name string, content []byte) {
 }
 
 // round sends the devices, and waits until the standby disks have them.
-func (m *server) round(warnings ...string) error {
-	connection, err := client.New(client.Options{Address: m.daemons["gw1"].Addresses.Admin, Token: m.token})
+func (m *server) round() error { return m.roundAt(m.daemons["gw1"].Addresses.Admin) }
+
+// roundWithoutGreeting is the round of an agent that does not send its release.
+func (m *server) roundWithoutGreeting() error {
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: m.daemons["gw1"].Addresses.Admin})
+		r.Out.Header.Del(release.Header)
+	}})
+	defer proxy.Close()
+	return m.roundAt(proxy.URL)
+}
+
+func (m *server) roundAt(address string) error {
+	connection, err := client.New(client.Options{Address: address, Token: m.token})
 	m.must(err)
 	defer connection.Close()
 
@@ -69,7 +86,7 @@ func (m *server) round(warnings ...string) error {
 		m.must(agent.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: r.ID, Disk: d.name}, m.read(d.device), 0))
 	}
 
-	_, err = agent.Report(ctx, "db", api.ProtectorReport{Warnings: warnings})
+	_, err = agent.Report(ctx, "db", api.ProtectorReport{})
 	m.must(err)
 	m.last, err = agent.SealRound(ctx, "db", r.ID, api.RoundSeal{Machine: &def})
 	if err != nil {
@@ -229,8 +246,8 @@ func storageSpansDisks(t *testing.T, l *lab) {
 	s.repeat(node, "recovery", "new", plan, "--set")
 	m.awaitRefusal(broken, node, "recovery", "check", plan)
 
-	if m.round("The file system / lies on the disks sda, sdb, and not all of them are protected. Its copy may be unusable.") == nil {
-		t.Fatal("FALSE POINT: the round of an agent of release 0.5.0 was sealed despite its warning")
+	if err := m.roundWithoutGreeting(); !errors.Is(err, api.ErrConflict) {
+		t.Fatalf("FALSE POINT: the partial round of an agent of an unknown release was not refused: %v", err)
 	}
 
 	m.addDisk("sdb", s.read(images[1]))

@@ -82,8 +82,8 @@ func (c *cluster) checkLevel(t *testing.T, ctx context.Context) error {
 	}
 	defer f.Close()
 	s, err := meta.Restore(f)
-	if err == nil && s.Level() != meta.LevelServing {
-		return fmt.Errorf("the cluster has feature level %d, want %d", s.Level(), meta.LevelServing)
+	if err == nil && s.Level() != meta.LevelJournal {
+		return fmt.Errorf("the cluster has feature level %d, want %d", s.Level(), meta.LevelJournal)
 	}
 	return err
 }

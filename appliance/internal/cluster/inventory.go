@@ -3,10 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -49,9 +46,6 @@ func compareAndSwap[M proto.Message](ctx context.Context, change func(M) error, 
 
 	for {
 		old, err := call(ctx, none)
-		if status.Code(err) == codes.Unimplemented {
-			err = fmt.Errorf("%w: the leader keeps no records of machines", rpc.ErrTooOld)
-		}
 		if err != nil {
 			return none, apierr.FromCluster(err)
 		}

@@ -3,9 +3,6 @@ package cluster
 import (
 	"context"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -21,8 +18,5 @@ func (c *Client) storedMachine(ctx context.Context, group []byte, number uint64)
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	r, err := rpc.NewPointsClient(c.Conn).Machine(ctx, &rpc.MachineRequest{Group: group, Number: number})
-	if status.Code(err) == codes.Unimplemented { // a cluster with such a node stores no definitions
-		return nil, nil
-	}
 	return r.GetDefinition(), apierr.FromCluster(err)
 }

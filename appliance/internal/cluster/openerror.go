@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -13,7 +12,7 @@ import (
 func openError(d *rpc.DiskStatus) error {
 	kind := api.ErrConflict
 	switch {
-	case d.GetPlaceRefused(), legacytext.PlaceRefused(d.GetError()):
+	case d.GetPlaceRefused():
 		kind = api.ErrInvalid
 	case d.GetDisk().GetKind() == "nbd":
 		kind = api.ErrUnavailable

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -63,9 +60,6 @@ func (c *Client) EndSearch(ctx context.Context, id ident.GroupID, search []byte)
 	defer cancel()
 
 	_, err := rpc.NewJournalClient(c.Conn).EndSearch(ctx, &rpc.JournalRequest{Group: id.UUID[:], Search: search})
-	if status.Code(err) == codes.Unimplemented { // such a leader has no journal
-		return nil
-	}
 	return apierr.FromCluster(err)
 }
 
@@ -201,15 +195,11 @@ func (s pointSelector) searchStored(ctx context.Context) (findings, error) {
 	return findings{nearest: later, later: later}, nil
 }
 
-// findInJournal returns nil if the leader is too old to have a journal.
 func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo) (*rpc.FindInJournalReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
 
 	reply, err := s.journal.FindInJournal(ctx, s.request(nearest))
-	if status.Code(err) == codes.Unimplemented {
-		return nil, nil
-	}
 	return reply, apierr.FromCluster(err)
 }
 

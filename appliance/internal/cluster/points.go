@@ -121,17 +121,6 @@ func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupI
 	}
 
 	out := pointPage{Points: r.GetPoints(), Newest: r.GetNewest(), More: r.GetMore()}
-	if n := len(out.Points); out.Newest == 0 && n > 0 && before != 0 { // an older node ignores before, and returns the newest points
-		if r, err = calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:]}); err != nil {
-			return pointPage{}, err
-		}
-		out.Points = slices.DeleteFunc(r.GetPoints(), func(p *rpc.PointInfo) bool { return p.GetNumber() >= before })
-		out.More = len(out.Points) > limit
-		out.Points = out.Points[max(0, len(out.Points)-limit):]
-	} else if out.Newest == 0 && n > 0 {
-		out.Newest, out.More = out.Points[n-1].GetNumber(), n == limit
-	}
-
 	slices.Reverse(out.Points)
 	return out, nil
 }

@@ -10,16 +10,14 @@ import (
 
 // MarkWriting records that this gateway is about to overwrite the disks of a machine at its home.
 // Until ClearWriting, the other gateways of the site pause the VM and refuse to adopt it. It
-// replaces the mark of another gateway. point and only describe a restore. A cluster with a node of
-// release 0.4.0 or earlier keeps no mark, which is not an error.
+// replaces the mark of another gateway. point and only describe a restore. A cluster whose
+// feature level is still too low keeps no mark, which is not an error.
 func (c *Client) MarkWriting(ctx context.Context, group ident.GroupID, operation, point string, only ...string) error {
-	self, atHome := c.proc.CertName, false
 	_, err := c.ChangeMachine(ctx, group, func(m *rpc.MachineRecord) error {
-		atHome = m.GetHome() == nil || m.GetHome().GetGateway() == self
-		m.Writer = &rpc.MachineWriter{Gateway: self, Operation: operation, Point: point, Only: only}
+		m.Writer = &rpc.MachineWriter{Gateway: c.proc.CertName, Operation: operation, Point: point, Only: only}
 		return nil
 	})
-	if errors.Is(err, rpc.ErrTooOld) || atHome && errors.Is(err, rpc.ErrDenied) { // a leader of release 0.4.0 denies an unknown field
+	if errors.Is(err, rpc.ErrTooOld) {
 		return nil
 	}
 	return err

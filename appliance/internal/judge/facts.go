@@ -49,8 +49,7 @@ type Operation struct {
 }
 
 // FromCluster returns the facts that the cluster's status has about a group, which do not include
-// its standby disks. Gateways and nodes of earlier releases report no policy, so the defaults
-// apply.
+// its standby disks. Until the gateway has reported its policy, the defaults apply.
 func FromCluster(g *rpc.GroupStatus, now time.Time) Facts {
 	policy := g.GetContact().GetPolicy()
 	f := Facts{

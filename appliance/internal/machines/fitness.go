@@ -3,10 +3,10 @@ package machines
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -35,8 +35,16 @@ func forCopy(kind string, def api.MachineDefinition) api.MachineDefinition {
 	if kind != api.SourceServer {
 		return def
 	}
-	if len(def.Warnings) > 0 && legacytext.Unbootable(def.Warnings[0]) {
+	if len(def.Warnings) > 0 && meansUnbootable(def.Warnings[0]) {
 		def.Unbootable = true
 	}
 	return machinedef.WithoutSecureBoot(def)
+}
+
+// meansUnbootable reports whether a warning means that the copy cannot boot. The definitions that
+// agents up to release 0.5.0 have stored say that only in these words.
+func meansUnbootable(warning string) bool {
+	return strings.HasPrefix(warning, "The boot disk is not among the protected disks") ||
+		strings.HasPrefix(warning, "Weir defines virtual machines only for x86-64") ||
+		strings.HasPrefix(warning, "The initramfs has no driver for virtio or SATA disks")
 }

@@ -17,17 +17,9 @@ func TestAlertsNameTheirFailback(t *testing.T) {
 		t.Errorf("the observations lack the failback: %+v", seen)
 	}
 
-	for release, alert := range map[string]*rpc.HostAlert{
-		"current": {Rule: api.RuleHealth, Text: health.Reason, Failback: health.Failback},
-		"0.5.0":   {Rule: api.RuleHealth, Text: "degraded: the failback of plan shop2 is held up: no space"},
-	} {
-		host := &rpc.HostRecord{
-			Role:   rights.Gateway,
-			Name:   "gw1",
-			Report: &rpc.HostReport{Alerts: []*rpc.HostAlert{alert}},
-		}
-		if got := relayedAlerts([]*rpc.HostRecord{host}); len(got) != 1 || got[0].Failback != health.Failback {
-			t.Errorf("release %s: the relayed alerts are %+v", release, got)
-		}
+	alert := &rpc.HostAlert{Rule: api.RuleHealth, Text: health.Reason, Failback: health.Failback}
+	host := &rpc.HostRecord{Role: rights.Gateway, Name: "gw1", Report: &rpc.HostReport{Alerts: []*rpc.HostAlert{alert}}}
+	if got := relayedAlerts([]*rpc.HostRecord{host}); len(got) != 1 || got[0].Failback != health.Failback {
+		t.Errorf("the relayed alerts are %+v", got)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/raftstore/rights"
@@ -199,7 +198,7 @@ func relayedAlerts(hosts []*rpc.HostRecord) (out []alerts.Relayed) {
 					Rule:     a.GetRule(),
 					Value:    a.GetValue(),
 					Subject:  relayedSubject(h.GetName(), a.GetRule(), plainLine(a.GetSubject(), hostNameMax)),
-					Failback: plainLine(cmp.Or(a.GetFailback(), legacytext.StalledFailback(a.GetText())), hostNameMax),
+					Failback: plainLine(a.GetFailback(), hostNameMax),
 					Text:     where + " reports: " + plainLine(a.GetText(), hostTextMax),
 					Action:   api.Step("to see what to do, run on "+where, "weir alert list"),
 				},

@@ -9,8 +9,7 @@ import (
 )
 
 // LostRanges returns the first ranges of a volume at a point that are known to have no good copy,
-// in address order. Damage that no scrub has found yet is not included, and nodes before release
-// 0.4.0 report none.
+// in address order. Damage that no scrub has found yet is not included.
 func LostRanges(ctx context.Context, calls rpc.ProviderClient, point *rpc.Point, volume []byte) ([]api.Range, error) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()

@@ -9,9 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -21,8 +18,6 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-var errNoDefaults = fmt.Errorf("%w: a node is too old to support defaults", rpc.ErrTooOld)
-
 // Defaults implements admin.Retention.
 func (s *Policies) Defaults(ctx context.Context) (out api.Defaults, err error) {
 	if _, err := s.cluster.Up(); err != nil {
@@ -30,11 +25,11 @@ func (s *Policies) Defaults(ctx context.Context) (out api.Defaults, err error) {
 	}
 
 	st, err := s.cluster.Refresh(ctx)
-	d := st.GetDefaults()
-	if d == nil {
-		return out, cmp.Or(err, apierr.FromCluster(errNoDefaults))
+	if err != nil {
+		return out, err
 	}
 
+	d := st.GetDefaults()
 	out = api.Defaults{
 		Retention:        describe.Retention(d.GetRule()),
 		StandbyDirectory: d.GetStandby().GetDirectory(),
@@ -75,11 +70,6 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 		if out.Retention, err = completeRule(*in.Retention); err != nil {
 			return out, err
 		}
-		if out.Retention.JournalSeconds > 0 {
-			if err := checkJournalSupported(ctx, client); err != nil {
-				return out, err
-			}
-		}
 		q.Rule = describe.RetentionRule(out.Retention)
 	}
 
@@ -91,9 +81,6 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 	}
 
 	r, err := rpc.NewPointsClient(client).SetDefaults(ctx, q)
-	if status.Code(err) == codes.Unimplemented {
-		err = errNoDefaults
-	}
 
 	if out.Drops = r.GetDrops(); err == nil && !in.DryRun {
 		s.proc.Event("info", "defaults.set", fmt.Sprintf("the default rule keeps %s; the default standby directory is %s", out.Retention.Text(),

@@ -149,7 +149,7 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 		return 0, false, err
 	}
 
-	there := providerTime(page) // zero from an older node, and then nothing expires
+	there := providerTime(page)
 	gone := map[uint64]bool{}
 	for _, r := range counts {
 		if s.isBack(r.RetainedVolume) {

@@ -2,11 +2,7 @@ package points
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -77,9 +73,6 @@ func (s *Catalog) JournalActivity(ctx context.Context, group string, from time.T
 	}
 
 	reply, err := rpc.NewJournalClient(s.cluster.Conn).JournalActivity(ctx, request)
-	if status.Code(err) == codes.Unimplemented {
-		err = errNoJournal
-	}
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
@@ -94,15 +87,4 @@ func (s *Catalog) JournalActivity(ctx context.Context, group string, from time.T
 	}
 
 	return out, nil
-}
-
-var errNoJournal = fmt.Errorf("%w: the cluster's leader is too old to keep a journal", rpc.ErrTooOld)
-
-// checkJournalSupported refuses a leader that would ignore the journal of a rule.
-func checkJournalSupported(ctx context.Context, node *rpc.Client) error {
-	_, err := rpc.NewJournalClient(node).FindInJournal(ctx, &rpc.JournalRequest{})
-	if status.Code(err) == codes.Unimplemented { // a leader that knows the call refuses the empty request
-		return apierr.FromCluster(errNoJournal)
-	}
-	return nil
 }

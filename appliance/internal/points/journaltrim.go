@@ -4,9 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -15,16 +12,6 @@ import (
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
 )
-
-// trimJournal removes parts of a group's journal, or previews their removal. A leader of an earlier
-// release removes and reports nothing.
-func trimJournal(ctx context.Context, conn *rpc.Client, r *rpc.TrimJournalRequest) (*rpc.TrimJournalReply, error) {
-	reply, err := rpc.NewJournalClient(conn).TrimJournal(ctx, r)
-	if status.Code(err) == codes.Unimplemented {
-		return &rpc.TrimJournalReply{}, nil
-	}
-	return reply, err
-}
 
 func journalPart(r *rpc.TrimJournalReply) api.JournalPart {
 	return api.JournalPart{
@@ -65,7 +52,7 @@ func (s *Catalog) PreviewSnapshotDeletion(ctx context.Context, group, point stri
 	}
 
 	request := &rpc.TrimJournalRequest{Group: id.UUID[:], DryRun: true, Deleted: []uint64{p.GetNumber()}}
-	reply, err := trimJournal(ctx, conn, request)
+	reply, err := rpc.NewJournalClient(conn).TrimJournal(ctx, request)
 	return journalPart(reply), apierr.FromCluster(err)
 }
 
@@ -74,7 +61,7 @@ func (s *Catalog) PreviewSnapshotDeletion(ctx context.Context, group, point stri
 func (s *Catalog) expireInJournal(ctx context.Context, id ident.GroupID, deleted time.Time,
 	expired bool) (remains bool, err error) {
 	request := &rpc.TrimJournalRequest{Group: id.UUID[:], BegunBefore: deleted.UnixNano(), DryRun: true}
-	found, err := trimJournal(ctx, s.cluster.Conn, request)
+	found, err := rpc.NewJournalClient(s.cluster.Conn).TrimJournal(ctx, request)
 	if err != nil {
 		return true, err
 	}
@@ -83,7 +70,7 @@ func (s *Catalog) expireInJournal(ctx context.Context, id ident.GroupID, deleted
 	}
 
 	request.DryRun = false
-	removed, err := trimJournal(ctx, s.cluster.Conn, request)
+	removed, err := rpc.NewJournalClient(s.cluster.Conn).TrimJournal(ctx, request)
 	return err != nil || removed.GetProtected(), err
 }
 

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -114,8 +112,6 @@ func (s *Policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 
 func lockError(err error, group string, days uint32) error {
 	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support locks", rpc.ErrTooOld))
 	case errors.Is(err, rpc.ErrInUse):
 		return api.WithAdvice(apierr.FromCluster(err),
 			api.Step("root on a provider node can shorten it", fmt.Sprintf("weir group lock %s %d --shorten", shell.Word(group), days)))

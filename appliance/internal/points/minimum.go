@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/raftstore"
@@ -45,8 +42,6 @@ func (s *Policies) SetMinimumRetention(ctx context.Context, in api.MinimumRetent
 
 	_, err = rpc.NewPointsClient(client).SetMinimumRetention(ctx, &rpc.SetMinimumRetentionRequest{Days: in.Days, Shorten: in.Shorten})
 	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return out, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support a minimum retention", rpc.ErrTooOld))
 	case errors.Is(err, rpc.ErrInUse):
 		return out, api.WithAdvice(apierr.FromCluster(err),
 			api.Step("root on a provider node can shorten it", fmt.Sprintf("weir cluster retention %d --shorten", in.Days)))

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -139,7 +136,7 @@ func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others 
 	}
 
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Together(ctx, &rpc.TogetherRequest{Point: p.GetPoint()})
-	if err != nil && status.Code(err) != codes.Unimplemented {
+	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
 

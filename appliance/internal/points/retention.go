@@ -85,7 +85,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 // would relieve a busy provider must not depend on the answer, so an error is only logged.
 func (s *Policies) journalRemovedBy(ctx context.Context, id ident.GroupID, rule api.Retention) api.JournalPart {
 	request := &rpc.TrimJournalRequest{Group: id.UUID[:], DryRun: true, KeepSeconds: &rule.JournalSeconds}
-	reply, err := trimJournal(ctx, s.cluster.Conn, request)
+	reply, err := rpc.NewJournalClient(s.cluster.Conn).TrimJournal(ctx, request)
 	if err != nil {
 		s.proc.Log.Warn("the part of the journal that a retention rule removes is not known", "err", err)
 	}

@@ -328,13 +328,9 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range slices.Backward(r.GetPoints()) {
 		out.Points = append(out.Points, s.describe(name, p, len(out.Points) == 0, suspect))
-		if p.GetName() != "" {
-			out.Named++
-		}
 	}
 
-	// An older node sends all points instead of counting them.
-	out.All, out.Named = max(len(out.Points), int(r.GetKept())), max(out.Named, int(r.GetNamed()))
+	out.All, out.Named = int(r.GetKept()), int(r.GetNamed())
 	return out, nil
 }
 

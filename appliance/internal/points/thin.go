@@ -53,7 +53,7 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 		preview.Deleted = append(preview.Deleted, p.GetNumber())
 	}
 
-	journal, err := trimJournal(ctx, node, preview)
+	journal, err := rpc.NewJournalClient(node).TrimJournal(ctx, preview)
 	if err != nil {
 		return api.Thinned{}, apierr.FromCluster(err)
 	}
@@ -77,7 +77,7 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 		return out, apierr.FromCluster(err)
 	}
 
-	_, err = trimJournal(ctx, node, &rpc.TrimJournalRequest{Group: id.UUID[:], Unretained: true})
+	_, err = rpc.NewJournalClient(node).TrimJournal(ctx, &rpc.TrimJournalRequest{Group: id.UUID[:], Unretained: true})
 	return out, apierr.FromCluster(err)
 }
 

@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"time"
 )
 
@@ -18,18 +17,12 @@ type Settings struct {
 	Hooks  map[string][]byte `json:"hooks,omitempty"` // by path, relative to the directory of the hooks
 }
 
-// ErrNoSettings means that the primary runs a release that does not send its settings.
-var ErrNoSettings = errors.New("the primary does not send its settings")
-
 // FetchSettings asks the primary for its settings. The token stays valid.
 func FetchSettings(ctx context.Context, key Key, t Token) (Settings, error) {
 	c, r, err := open(ctx, key, t.Primary.String(), func(c *tls.Conn, _ ID) (preface, error) {
 		own, err := proof(c, t.Secret, sideApplicant)
 		return preface{Settings: true, Proof: own}, err
 	})
-	if r.Refusal != nil && !r.Settings {
-		return Settings{}, ErrNoSettings
-	}
 	if err != nil {
 		return Settings{}, err
 	}

@@ -73,26 +73,6 @@ func TestThirdMachineDoesNotYieldForThePartner(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 would never take the role back. It keeps its copy, and takes over once it is
-// updated.
-func TestRoleIsNotHandedBackToAnOldRelease(t *testing.T) {
-	w := pairedWorld(noFlaw)
-	a, b := &w.members[0].m, &w.members[1].m
-	updated := *a.Yield(true).Send
-	old := updated
-	old.TakesBack = false
-
-	if s := b.Receive(old); s.Send.Serving || b.Accepts(1) {
-		t.Fatalf("the partner would give up its copy: %+v", s.Send)
-	}
-	if s := b.Failed(1); s.Save.State != Alone || len(s.Actions) > 0 {
-		t.Fatalf("%+v", s)
-	}
-	if s := a.Receive(*b.Receive(updated).Send); !slices.Equal(s.Actions, []Action{StartGateway}) {
-		t.Errorf("the updated partner does %q", s.Actions)
-	}
-}
-
 func TestForce(t *testing.T) {
 	w := pairedWorld(noFlaw)
 	joining, _ := Start(Join(Copy{3}))

@@ -91,7 +91,7 @@ func (m *Machine) whileResting(s *Step, p Status) {
 	case m.Accepts(m.own.Defects):
 		m.resting = false
 		m.startGateway(s)
-	case p.State == Stale && p.TakesBack && p.canReplace(m.own.Record):
+	case p.State == Stale && p.canReplace(m.own.Record):
 		m.own.State, m.resting = Stale, false
 	}
 }

@@ -59,7 +59,7 @@ func (m *Machine) reason() (cause, advice string) {
 			"If the partner is lost for good and you accept the loss of its later writes, run:" + force
 	case m.resting:
 		return "This gateway cannot serve its copy, so it waits for its partner, whose copy is unchanged",
-			"Start the partner, or remove the cause here. If the partner runs release 0.3.0, update it. " +
+			"Start the partner, or remove the cause here. " +
 				"If it is lost for good, start with the groups that open:" + force
 	case own.handedBack():
 		return "This gateway cannot serve its copy, and has handed the hosts back to its partner",

@@ -2,12 +2,8 @@ package witness
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/pair/vote"
@@ -61,10 +57,6 @@ func (c *Client) Vote(ctx context.Context, b vote.Ballot) (latest vote.Ballot, e
 	}
 
 	reply, err := conn.calls.Vote(ctx, &rpc.VoteRequest{Gateway: conn.gateway, Ballot: rpc.FromBallot(b.Generation, b.Copy)})
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("%w: a gateway pair needs release 0.3.0 on every provider node", rpc.ErrTooOld)
-	}
-
 	if err != nil {
 		c.failed(ctx, conn)
 		return latest, err

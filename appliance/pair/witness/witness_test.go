@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/release"
 )
 
 // fixedWitness answers the votes of gateway gw with one ballot.
@@ -54,7 +55,7 @@ func serve(t *testing.T, w rpc.WitnessServer, certsDir string) (addr string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 
-	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(node.TLS())))
+	s := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(node.TLS())))...)
 	if w != nil {
 		rpc.RegisterWitnessServer(s, w)
 	}
@@ -87,7 +88,7 @@ func TestProviderOfAnEarlierRelease(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	c, err := Open([]string{serve(t, nil, dir)}, t.TempDir(), dir)
 	must(t, err)
-	if _, err := c.Latest(t.Context()); !errors.Is(err, rpc.ErrTooOld) {
-		t.Errorf("%v, want %v", err, rpc.ErrTooOld)
+	if _, err := c.Latest(t.Context()); !errors.Is(err, release.ErrIncompatible) {
+		t.Errorf("%v, want %v", err, release.ErrIncompatible)
 	}
 }

@@ -94,7 +94,7 @@ func (r *Record) Advance(now time.Time, lost func(group string) bool) {
 			m.Stage = Ended
 			m.Fail("gateway " + m.Gateway + " is unreachable")
 		case m.Stage == Requested && now.Sub(r.Began) > patience:
-			m.Fail("gateway " + m.Gateway + " has not answered; it must be running, with release 0.5.0 or later")
+			m.Fail("gateway " + m.Gateway + " has not answered; it must be running")
 		}
 	}
 

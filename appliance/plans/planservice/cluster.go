@@ -3,10 +3,6 @@ package planservice
 import (
 	"context"
 	"errors"
-	"fmt"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -76,9 +72,6 @@ func (c clusterAdapter) AwaitPlans(ctx context.Context, version uint64) (meta.Pl
 
 func (c clusterAdapter) ChangePlans(ctx context.Context, changes []*rpc.DocumentChange) (uint64, error) {
 	reply, err := rpc.NewPlansClient(c.client.Conn).ChangePlans(ctx, &rpc.ChangePlansRequest{Changes: changes})
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("%w: the leader does not support recovery plans", rpc.ErrTooOld)
-	}
 	return reply.GetVersion(), err
 }
 

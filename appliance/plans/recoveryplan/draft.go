@@ -73,8 +73,7 @@ func ServeFirst(p *api.RecoveryPlan, groups []string) {
 var networkLine = regexp.MustCompile(`(?m)^  (?:# )?(".*"): \S+$`)
 
 // Complete gives every machine in the file of a draft the same checks and, unless bridge is empty,
-// maps every network to that bridge. It works on the text, which is all that a node before release
-// 0.5.0 returns.
+// maps every network to that bridge. It works on the text, so that the comments of the draft stay.
 func Complete(draft, bridge string, checks []string) string {
 	if bridge != "" {
 		draft = networkLine.ReplaceAllString(draft, "  $1: "+strings.ReplaceAll(strconv.Quote(bridge), "$", "$$"))

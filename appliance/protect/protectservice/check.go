@@ -121,8 +121,7 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 }
 
 // neglected returns the disks for which the protector has ignored a requested check or a lost
-// range, as one of an earlier release does. Such a protector still compares a disk that has no
-// Since.
+// range, as a user's own protector may. Such a protector still compares a disk that has no Since.
 func (r *round) neglected(reported *api.RoundChecked) (disks []string) {
 	for i, d := range r.plan.Disks {
 		v, lost := r.volumes[d.Name], r.plan.Checks[i].Lost

@@ -66,8 +66,7 @@ type machine struct {
 	damageAllowed atomic.Bool                       // see Service.AllowDamage
 	inherited     atomic.Pointer[inheritedTracking] // for the next round only
 
-	copyWarnings []string    // of the latest definition
-	brokenLayout atomic.Bool // in the latest call of checkOldAgent
+	copyWarnings []string // of the latest definition
 
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu
 }

@@ -323,7 +323,7 @@ func (s *Service) ZeroRound(_ context.Context, at api.RoundDiskName, off, n int6
 func (s *Service) SealRound(ctx context.Context, name, round string, in api.RoundSeal) (api.SealedRound, error) {
 	m, err := s.find(name)
 	if err == nil {
-		err = m.checkOldAgent(ctx, round)
+		err = m.refusePartialCopy(ctx, round)
 	}
 	if err != nil {
 		return api.SealedRound{}, err

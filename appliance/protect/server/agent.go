@@ -77,12 +77,9 @@ func Install(ctx context.Context, s Settings, paths []string) (Installed, error)
 		return out, err
 	}
 
-	warnings, err := startAtGateway(ctx, gateway, s)
-	if err != nil {
+	if err := startAtGateway(ctx, gateway, s); err != nil {
 		return out, advise(err, s.Machine)
 	}
-
-	out.Warnings = append(out.Warnings, warnings...)
 
 	if err := (installation{
 		Settings:  s,
@@ -102,26 +99,17 @@ func Install(ctx context.Context, s Settings, paths []string) (Installed, error)
 }
 
 // startAtGateway starts the protection, or changes its settings.
-func startAtGateway(ctx context.Context, gateway *client.Client, s Settings) (warnings []string, err error) {
+func startAtGateway(ctx context.Context, gateway *client.Client, s Settings) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
 	name, _ := os.Hostname() // it is only displayed
 	in := calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: s.Machine}}
 	in.Body.ProtectionSettings = api.ProtectionSettings{Kind: api.SourceServer, Source: name, Every: s.Every.Seconds()}
+	in.Body.CompareEvery = s.CompareEvery.Seconds()
 
-	p, err := client.Do(ctx, gateway, calls.StartProtection, in)
-	switch {
-	case err != nil:
-		return nil, err
-	case p.CompareEvery == 0: // release 0.3.0 would refuse the field
-		return []string{"The gateway's release does not check the copy against this server. Upgrade the gateway, and then repeat this command."}, nil
-	case p.CompareEvery != s.CompareEvery.Seconds():
-		in.Body.CompareEvery = s.CompareEvery.Seconds()
-		_, err = client.Do(ctx, gateway, calls.StartProtection, in)
-	}
-
-	return nil, err
+	_, err := client.Do(ctx, gateway, calls.StartProtection, in)
+	return err
 }
 
 // advise replaces the advice that the API client gives to people who sit at the gateway.

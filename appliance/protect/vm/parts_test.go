@@ -2,7 +2,6 @@ package vm
 
 import (
 	"bytes"
-	"context"
 	"os"
 	"strings"
 	"testing"
@@ -71,12 +70,7 @@ func TestRoundsCopyTheTPM(t *testing.T) {
 	}
 
 	r.Stop()
-	r.source.HoldBackParts = func(context.Context) bool { return true }
-	if names, warnings := round(); names != " hda nvram" || !strings.Contains(warnings, "lacks the TPM") {
-		t.Errorf("with an older node: %s; %s", names, warnings)
-	}
-
-	r.source.HoldBackParts, r.source.config.Exclude = nil, []string{"tpm"}
+	r.source.config.Exclude = []string{"tpm"}
 	if names, warnings := round(); names != " hda nvram uefi" || !strings.Contains(warnings, "lacks the TPM") || len(r.machine.Warnings) > 0 {
 		t.Errorf("with an excluded TPM: %s; %s", names, warnings)
 	}

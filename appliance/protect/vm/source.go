@@ -16,9 +16,6 @@ import (
 
 // Source is the protect.Source, protect.Opener, protect.Quiescer and protect.Releaser of one VM.
 type Source struct {
-	// HoldBackParts, if set, reports whether a round must leave out the firmware and the TPM.
-	HoldBackParts func(context.Context) bool
-
 	machine string
 	config  Config
 	files   durable.Files

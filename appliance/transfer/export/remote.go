@@ -88,11 +88,7 @@ func copyPoint(ctx context.Context, d Client, group, point, name string, progres
 	}
 
 	// A name could move to another point during the export.
-	label, err := api.LabelOf(p, func(label string) (api.Snapshot, error) { return d.Snapshot(ctx, group, label) })
-	if err != nil {
-		return err
-	}
-
+	label := p.Point.ExactLabel()
 	err = run(pointSource{d, group, label, name}, v, report)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return api.Advise(err, "if the point has lost blocks, --salvage exports the rest")

@@ -200,7 +200,7 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	}
 
 	reply := &rpc.FindInJournalReply{Point: best.point, Sequel: best.sequel, Clock: s.now().UnixNano()}
-	if unusable := s.levels.CheckJournal(ctx); unusable != nil { // the search fails if all nodes of the group are older ones
+	if unusable := s.levels.CheckJournal(); unusable != nil {
 		reply.Unusable = unusable.Error()
 		return reply, nil
 	}
@@ -242,7 +242,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if err != nil {
 		return nil, err
 	}
-	if err := s.levels.CheckJournal(ctx); err != nil {
+	if err := s.levels.CheckJournal(); err != nil {
 		return nil, err
 	}
 
@@ -276,7 +276,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 
 // insert adds the point that a node has assembled to the State.
 func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.AssemblePointReply, search []byte) (*rpc.AssemblePointReply, error) {
-	if err := s.levels.EnableJournal(ctx); err != nil {
+	if err := s.levels.EnableJournal(); err != nil {
 		return nil, err
 	}
 

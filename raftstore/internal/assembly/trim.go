@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -55,7 +53,7 @@ func (s *Service) TrimJournal(ctx context.Context, r *rpc.TrimJournalRequest) (*
 	needsAll := !r.GetDryRun() || r.GetBegunBefore() != 0
 	out := &rpc.TrimJournalReply{}
 	for i, reply := range replies {
-		if err := errs[i]; err != nil && needsAll && status.Code(err) != codes.Unimplemented {
+		if err := errs[i]; err != nil && needsAll {
 			return nil, fmt.Errorf("%w: node %s has not answered about its journal; try again when it is online: %s",
 				rpc.ErrInUse, nodes[i].Name, err.Error())
 		}

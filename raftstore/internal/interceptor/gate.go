@@ -43,7 +43,6 @@ type Gate struct {
 	raft      *consensus.Server
 	admission *members.Admission
 	reports   *members.Reports
-	levels    *members.Levels
 	log       *slog.Logger
 	clones    CloneFinder
 	audit     port.Audit
@@ -61,7 +60,6 @@ func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones C
 		log:       log,
 		admission: m.Admission,
 		reports:   m.Reports,
-		levels:    m.Levels,
 	}
 }
 
@@ -151,8 +149,6 @@ func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 			return nil
 		case c.State == contact.Online && time.Since(asked)-c.Age > ownerAliveAfter:
 			return taken
-		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
-			return nil // members of earlier versions do not report contacts, and give the group to any gateway
 		}
 		if backoff.Sleep(ctx, ownerPoll) != nil {
 			return fmt.Errorf("%w: it is not known yet whether gateway %s is running", rpc.ErrNoQuorum, taken.Owner)

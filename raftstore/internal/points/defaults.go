@@ -49,7 +49,7 @@ func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsReques
 
 	var cmd meta.Command = &meta.SetDefaults{Defaults: d}
 	if seconds > 0 {
-		if err := s.levels.EnableJournal(ctx); err != nil {
+		if err := s.levels.EnableJournal(); err != nil {
 			return nil, err
 		}
 		cmd = &meta.SetJournalDefaults{SetDefaults: meta.SetDefaults{Defaults: d}, Seconds: seconds}

@@ -15,7 +15,7 @@ import (
 // given seconds.
 //
 // A gateway cannot shorten the journal within the minimum retention. Its rule keeps that part
-// instead of being refused, because the programs for earlier releases set rules without a journal.
+// instead of being refused, because a rule that names no journal asks for none.
 func (s *PointService) grantedJournal(ctx context.Context, group ident.GroupID, seconds uint32) time.Duration {
 	asked := time.Duration(seconds) * time.Second
 	if port.Caller(ctx).Role != rights.Gateway {
@@ -24,7 +24,7 @@ func (s *PointService) grantedJournal(ctx context.Context, group ident.GroupID, 
 	protected := consensus.View(s.raft, func(st *meta.State) time.Duration {
 		return min(st.JournalOf(group), time.Duration(st.MinimumDays())*24*time.Hour)
 	})
-	if protected <= asked || s.levels.CheckJournal(ctx) != nil {
+	if protected <= asked || s.levels.CheckJournal() != nil {
 		return asked
 	}
 	return protected
@@ -35,7 +35,7 @@ func (s *PointService) setJournalRule(ctx context.Context, rule meta.SetRule, jo
 	if err := meta.CheckJournalLength(seconds); err != nil {
 		return err
 	}
-	if err := s.levels.EnableJournal(ctx); err != nil {
+	if err := s.levels.EnableJournal(); err != nil {
 		return err
 	}
 	_, err := s.raft.Propose(&meta.SetJournalRule{SetMinuteRule: meta.SetMinuteRule{SetRule: rule}, Seconds: seconds})

@@ -7,12 +7,9 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -27,7 +24,6 @@ import (
 type Provider struct {
 	grpc.ClientConnInterface
 
-	Old      bool         // it lacks the service Blocks
 	Damaged  ranges.Set   // unreadable in every volume
 	Scrubbed bool         // Damaged is known
 	Bytes    atomic.Int64 // of all requests and replies
@@ -81,10 +77,6 @@ func (p *Provider) volume(point *rpc.Point, id []byte) []byte {
 
 // Invoke implements grpc.ClientConnInterface.
 func (p *Provider) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) (err error) {
-	if p.Old && strings.Contains(method, ".Blocks/") {
-		return status.Error(codes.Unimplemented, method)
-	}
-
 	var result proto.Message
 	switch blocks := (blocksync.Server{Points: p}); r := request.(type) {
 	case *rpc.CompareBlocksRequest:

@@ -9,9 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -152,7 +149,6 @@ func (l *Loader) returnedVolumes() (ids []ident.UUID) {
 type nodeCopies struct {
 	newest  *rpc.SetAccessRequest // nil if no node has a copy
 	damaged bool                  // the copy of some node is damaged, and may have been newer
-	oldNode bool                  // some node's release keeps no copies
 }
 
 // lackPredecessor reports whether the nodes have lost what the gateway before self has sent them.
@@ -160,7 +156,7 @@ func (c nodeCopies) lackPredecessor(self ident.UUID) bool {
 	sender := c.newest.GetGateway()
 	switch {
 	case c.newest == nil:
-		return !c.oldNode
+		return true
 	case len(sender) == 0: // the node has only the rules of its clones
 		return slices.ContainsFunc(c.newest.GetVolumes(), func(v *rpc.VolumeAccess) bool {
 			return bytes.Equal(v.GetAuthor(), self[:])
@@ -193,10 +189,7 @@ func (l *Loader) fetch(ctx context.Context) (found nodeCopies, _ error) {
 
 	var voters, answered int
 	for i, n := range nodes {
-		if status.Code(errs[i]) == codes.Unimplemented {
-			found.oldNode = true
-			errs[i] = nil
-		} else if errs[i] == nil && copies[i] == nil {
+		if errs[i] == nil && copies[i] == nil {
 			found.damaged = true
 		}
 

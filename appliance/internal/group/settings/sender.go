@@ -13,9 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -329,12 +326,7 @@ func (r *Sender) Prepare(ctx context.Context, node string) error {
 	shut, err := r.send(ctx, node, outgoing{volumes: volumes})
 	r.aside.Add(1)
 
-	switch {
-	case status.Code(err) == codes.Unimplemented:
-		r.g.Event("warning", "access.open", fmt.Sprintf("node %s may serve the volumes to anyone who can reach it: "+
-			"access rules apply to clones once all nodes are upgraded", node))
-		return nil
-	case len(shut) > 0:
+	if len(shut) > 0 {
 		return api.WithAdvice(fmt.Errorf("%w: its access rules would let no host attach volume %s at node %s", api.ErrConflict, strings.Join(shut, ", "), node),
 			api.Step("start the node with --serve-iscsi for rules of initiators and users, with --serve-nbd, --nbd-tls and --nbd-tls-clients "+
 				"for those of certificates; or change them", "weir volume access set "+shell.Word(shut[0])))

@@ -95,9 +95,6 @@ func (s *Service) request(ctx context.Context, name string, do func(context.Cont
 	if err != nil {
 		return err
 	}
-	if st.GetLevel() < meta.LevelHistory {
-		return apierr.FromCluster(fmt.Errorf("%w: all nodes need release 0.5.0 to retire a machine", rpc.ErrTooOld))
-	}
 
 	found, err := s.Machines.MachineStatus(name)
 	if err != nil {

@@ -9,9 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
 	"github.com/weirstor/weir/appliance/config"
@@ -316,7 +313,7 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 	from, to := m.from.Path.ID(), m.to.Path.ID()
 	_, err := rpc.NewPointsClient(m.to.Cluster.Conn).MoveDisks(ctx,
 		&rpc.MoveDisksRequest{Volume: m.id.UUID[:], From: from.UUID[:], Group: to.UUID[:], Check: check})
-	if status.Code(err) == codes.Unimplemented || errors.Is(err, rpc.ErrTooOld) {
+	if errors.Is(err, rpc.ErrTooOld) {
 		return api.Advise(fmt.Errorf("%w: a provider node is too old to support moving volumes", api.ErrConflict), "upgrade all nodes first")
 	}
 	return apierr.FromCluster(err)

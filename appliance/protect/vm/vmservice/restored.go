@@ -121,9 +121,7 @@ func (s *Service) newSource(machine string, r record, save *saving) *vm.Source {
 	if save != nil {
 		r.Exclude = slices.Concat(r.Exclude, save.lost)
 	}
-	source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
-	source.HoldBackParts = func(ctx context.Context) bool { return s.holdBackParts(ctx, machine) }
-	return source
+	return vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
 }
 
 // sourceFor adapts the result of newSource to the state of its machine.
