@@ -5,12 +5,8 @@ import (
 	"regexp"
 	"runtime/debug"
 	"testing"
-<<<<<<< HEAD
-=======
 
 	"github.com/weirstor/weir/target/release"
-	"github.com/weirstor/weir/tests/harness"
->>>>>>> b81e32e4 (wip)
 )
 
 func TestVersionNamesTheCommit(t *testing.T) {
