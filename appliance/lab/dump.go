@@ -14,12 +14,13 @@ import (
 type DumpKind struct {
 	Name, About string
 	Dump        func(w io.Writer, path string) error
+	SamplePath  string // for the example in the help
 }
 
 // DumpKinds are the formats that weir dump knows.
 var DumpKinds = []DumpKind{
-	{"log", "Print a file of a group's directory (log segment, checkpoint, leaf table, first sync map, redo), or all of them", intercept.Dump},
-	{"pack", "Print a pack's kind and frames, and verify their checksums", dumpPack},
+	{"log", "Print a file of a group's directory (log segment, checkpoint, leaf table, first sync map, redo), or all of them", intercept.Dump, "/srv/weir/groups/main"},
+	{"pack", "Print a pack's kind and frames, and verify their checksums", dumpPack, "FILE"},
 }
 
 // dumpPack prints the frames of the pack at path.

@@ -31,7 +31,7 @@ func TestExamples(t *testing.T) {
 		_ = c.Help()
 
 		if c.Example == "" || !strings.Contains(help.String(), c.Example) {
-			t.Errorf("%s has no example; add one to examples.txt", c.CommandPath())
+			t.Errorf("%s has no example", c.CommandPath())
 		}
 
 		for line := range strings.Lines(c.Example) {
@@ -44,7 +44,7 @@ func TestExamples(t *testing.T) {
 	}
 
 	walk(newRoot(io.Discard, io.Discard))
-	for line := range strings.SplitSeq(examples+machineExamples, "\n") {
+	for line := range strings.SplitSeq(machineExamples, "\n") {
 		lines[line] = true
 	}
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
@@ -16,24 +17,26 @@ const tuningTask = "Measure and tune"
 const manualHelp = `The manual is under "Manual" in the web interface, by default at http://127.0.0.1:8480/manual/.
 The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
 
-// unlisted has the commands that the help and the completion omit. They work, and have their own
-// help and man pages.
-var unlisted = []string{
-	// The appliance's services run these.
-	"appliance confirm", "appliance console", "appliance setup", "appliance system", "appliance welcome",
-	"dump",      // for developers
-	"job start", // each kind of job has its own command
-}
+// lifeExamples follow a volume from the set-up to its return after a failover.
+const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
+  weir setup source TOKEN               # on the gateway, gw1, like the next six
+  weir volume create db 20G --protect   # a replicated volume with a standby disk
+  weir volume attach db                 # prints the steps for a host
+  weir status                           # is everything protected?
+  weir snapshot create db@upgrade       # names the present state
+  weir restore db --at 14:00:05         # goes back to any second of the last day
+  weir volume resize db +10G            # grows it while it is in use
+  weir failover gw1 --serve             # on the standby host, if gw1 is lost
+  weir failback gw1                     # on the standby host, and then on gw1`
 
-func hideUnlisted(root *cobra.Command) {
-	for _, path := range unlisted {
-		c, _, _ := root.Find(strings.Fields(path)) // TestUnlistedCommands checks the paths
-		c.Hidden = true
-	}
-}
+// machineExamples follow a VM from its protection to its return after a failover.
+const machineExamples = `  weir protect vm web --standby /srv/standby
+  weir recovery new shop --set          # from here on, on the standby host
+  weir drill shop
+  weir failover --plan shop
+  weir failback --plan shop`
 
-// setHelp gives weir itself its own help screen, and adds the examples to the help of all other
-// commands.
+// setHelp gives weir itself its own help screen.
 func setHelp(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
@@ -41,9 +44,20 @@ func setHelp(root *cobra.Command) {
 			printRootHelp(root)
 			return
 		}
-		c.Example = examplesOf(c)
+		c.Flags().VisitAll(showAsSwitch)
+		c.InheritedFlags().VisitAll(showAsSwitch)
 		standard(c, args)
 	})
+}
+
+// switchValue hides the method IsBoolFlag of a value, for which pflag prints [=true|false].
+type switchValue struct{ pflag.Value }
+
+// showAsSwitch makes the usage of a boolean flag only its name.
+func showAsSwitch(f *pflag.Flag) {
+	if f.Value.Type() == "bool" {
+		f.Value = switchValue{f.Value}
+	}
 }
 
 func printRootHelp(root *cobra.Command) {

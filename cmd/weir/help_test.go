@@ -2,7 +2,7 @@ package main
 
 import (
 	"io"
-	"slices"
+	"os"
 	"strings"
 	"testing"
 
@@ -32,24 +32,14 @@ func TestFirstHelpScreen(t *testing.T) {
 	}
 }
 
-// TestUnlistedCommands checks that an unlisted command has its own help, but does not appear in
-// that of its parent.
-func TestUnlistedCommands(t *testing.T) {
-	help := func(words []string) string {
-		var out strings.Builder
-		run(slices.Concat(words, []string{"--help"}), &out, &out)
-		return out.String()
+// TestHelpScreen compares a whole screen, so that it notices a new layout of cobra or pflag.
+func TestHelpScreen(t *testing.T) {
+	want, err := os.ReadFile("testdata/restore.help")
+	if err != nil {
+		t.Fatal(err)
 	}
-
-	for _, path := range unlisted {
-		words := strings.Fields(path)
-		if own := help(words); !strings.Contains(own, "Usage:\n  weir "+path) {
-			t.Errorf("weir %s has no help:\n%s", path, own)
-		}
-		last := len(words) - 1
-		if parent := help(words[:last]); strings.Contains(parent, "\n  "+words[last]+" ") || strings.Contains(parent, "weir "+path) {
-			t.Errorf("weir %s is listed:\n%s", path, parent)
-		}
+	if got, _, _ := weir(t.Context(), "restore --help"); got != string(want) {
+		t.Errorf("the help differs from testdata/restore.help:\n%s", got)
 	}
 }
 

@@ -129,7 +129,6 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	cli.FinishTree(root)
-	hideUnlisted(root)
 	setHelp(root)
 	return root
 }

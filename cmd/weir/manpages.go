@@ -15,7 +15,8 @@ import (
 )
 
 // manPagesCommand returns the hidden command with which the package's build writes the man pages.
-// It is not a stable interface. cobra's own generator would link two more modules.
+// It is not a stable interface. The generator cobra/doc would read the help as Markdown, print a
+// switch as --json[=false], and leave out the hidden commands and the names of the flags' values.
 func manPagesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "__man DIR DATE",
@@ -92,9 +93,9 @@ func (p *manPage) describe(c *cobra.Command, heading func(title string)) {
 		c.LocalFlags().VisitAll(p.flag)
 	}
 
-	if lines := examplesOf(c); lines != "" {
+	if c.Example != "" {
 		heading("Examples")
-		p.text(lines)
+		p.text(c.Example)
 	}
 }
 
@@ -103,6 +104,8 @@ func (p *manPage) flag(f *pflag.Flag) {
 	if f.Hidden {
 		return
 	}
+
+	showAsSwitch(f)
 	var single pflag.FlagSet
 	single.AddFlag(f)
 	name, usage, _ := strings.Cut(strings.TrimSpace(single.FlagUsages()), "  ")

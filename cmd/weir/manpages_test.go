@@ -43,7 +43,9 @@ func TestManPages(t *testing.T) {
 
 	var check func(c *cobra.Command, page string)
 	check = func(c *cobra.Command, page string) {
-		for _, want := range []string{c.UseLine(), cmp.Or(c.Long, c.Short), c.LocalFlags().FlagUsages(), examplesOf(c)} {
+		usage := c.UseLine() // LocalFlags merges the inherited flags, which changes this line
+		c.LocalFlags().VisitAll(showAsSwitch)
+		for _, want := range []string{usage, cmp.Or(c.Long, c.Short), c.LocalFlags().FlagUsages(), c.Example} {
 			if !strings.Contains(page, withoutSpace(want)) {
 				t.Errorf("the page of %s lacks:\n%s", c.CommandPath(), want)
 			}

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/appliance/setup/service"
@@ -204,9 +206,16 @@ func TestNameOfBothAGroupAndAVolume(t *testing.T) {
 }
 
 func TestEveryCommandHasATarget(t *testing.T) {
-	for _, path := range cli.TargetMistakes(newRoot(io.Discard, io.Discard)) {
-		t.Errorf("weir %s must be a command, and appear exactly once in internal/cli/targets.go", path)
+	var check func(c *cobra.Command)
+	check = func(c *cobra.Command) {
+		if cli.LacksTarget(c) {
+			t.Errorf("%s calls a daemon, so it must declare a Target in its cli.Properties", c.CommandPath())
+		}
+		for _, sub := range c.Commands() {
+			check(sub)
+		}
 	}
+	check(newRoot(io.Discard, io.Discard))
 }
 
 func TestStandbyHostChoosesItsDaemon(t *testing.T) {

@@ -12,17 +12,26 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // DumpCommand returns weir dump.
 func DumpCommand() *cobra.Command {
-	c := &cobra.Command{Use: "dump", Short: "Print the content of a write log, a pack or an epoch"}
+	c := &cobra.Command{
+		Use:   "dump",
+		Short: "Print the content of a write log, a pack or an epoch",
+		Example: "  weir dump epoch web@noon\n" +
+			"  weir dump log /srv/weir/groups/main\n" +
+			"  weir dump pack FILE",
+		Hidden: true, // for developers
+	}
 	for _, k := range lab.DumpKinds {
 		c.AddCommand(&cobra.Command{
-			Use:   k.Name + " PATH",
-			Short: k.About,
-			Args:  cobra.ExactArgs(1),
-			RunE:  func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },
+			Use:     k.Name + " PATH",
+			Short:   k.About,
+			Example: "  " + shell.Join("weir", "dump", k.Name, k.SamplePath),
+			Args:    cobra.ExactArgs(1),
+			RunE:    func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },
 		})
 	}
 	c.AddCommand(dumpEpoch())
@@ -34,9 +43,11 @@ func DumpCommand() *cobra.Command {
 func dumpEpoch() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, &cobra.Command{
-		Use:   "epoch VOLUME@POINT",
-		Short: "Show the changes of a point's epoch to each volume of the group, by class",
-		Args:  cobra.ExactArgs(1),
+		Use:         "epoch VOLUME@POINT",
+		Short:       "Show the changes of a point's epoch to each volume of the group, by class",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir dump epoch web@noon",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
 			at, err := lookup.Read(c, d, args[0])
 			if err != nil {

@@ -36,6 +36,11 @@ func ExplainCommand() *cobra.Command {
 			"shows how much that recovery point changed in each class.\n\n" +
 			"--details, --range, --file and --json show the file system structures, the blocks that a recovery point changed with\n" +
 			"their classes, and the bytes that the latest epochs sent. Without @POINT, they use the newest point.",
+		Example: "  weir explain web\n" +
+			"  weir explain web --top 10\n" +
+			"  weir explain web --file /var/log/syslog\n" +
+			"  weir explain web@noon --range 1G+64K",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case c.Flags().Changed("top"):

@@ -31,6 +31,8 @@ func TraceCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		Long: "Records the features of each changed run and column, and the size of every possible encoding. The file contains only\n" +
 			"numbers: no content, names or addresses. During the recording, packaging needs several times its usual processor time.",
+		Example:     "  weir trace record --for 10m",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.TraceRecorded, error) {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
@@ -46,7 +48,12 @@ func TraceCommand() *cobra.Command {
 	r.AddFlags(record)
 	record.Flags().DurationVar(&limit, "for", time.Minute, "how long")
 	record.Flags().Var(&bytes, "max-bytes", "maximum size of the file")
-	c := &cobra.Command{Use: "trace", Short: "Record packaging decisions, and compare their cost: record, replay"}
+	c := &cobra.Command{
+		Use:   "trace",
+		Short: "Record packaging decisions, and compare their cost: record, replay",
+		Example: "  weir trace record --for 10m\n" +
+			"  weir trace replay work.trace",
+	}
 	c.AddCommand(record, replayCommand())
 	return c
 }
@@ -70,9 +77,10 @@ func replayCommand() *cobra.Command {
 	var asJSON bool
 	var model string
 	c := &cobra.Command{
-		Use:   "replay TRACE...",
-		Short: "Compare the bytes that a trace sent with whole blocks and with other decisions",
-		Args:  cobra.MinimumNArgs(1),
+		Use:     "replay TRACE...",
+		Short:   "Compare the bytes that a trace sent with whole blocks and with other decisions",
+		Args:    cobra.MinimumNArgs(1),
+		Example: "  weir trace replay work.trace",
 		RunE: func(c *cobra.Command, args []string) error {
 			r, err := lab.Replay(model, args)
 			if err != nil {
@@ -142,7 +150,11 @@ func BenchCommand() *cobra.Command {
 	f.StringVar(&images, "images", "", "the `OLD` image; the new one is the argument")
 	f.StringVar(&model, "model", "", "`FILE` with the packaging model (default: the built-in model)")
 	_ = wire.MarkFlagRequired("images")
-	c := &cobra.Command{Use: "bench", Short: "Measure the bytes that a workload would send: wire"}
+	c := &cobra.Command{
+		Use:     "bench",
+		Short:   "Measure the bytes that a workload would send: wire",
+		Example: "  weir bench wire --images monday.img tuesday.img",
+	}
 	c.AddCommand(wire)
 	return c
 }
@@ -158,6 +170,7 @@ func TrainCommand() *cobra.Command {
 		Long: "Trains a model on traces from weir trace record. Without traces it uses generated workloads, as the built-in model does.\n" +
 			"It then compares the model with an exhaustive search and with fixed rules, on other generated workloads. To use the\n" +
 			"model, start the gateway with --model FILE.",
+		Example: "  weir train work.trace --out model.json",
 		RunE: func(c *cobra.Command, args []string) error {
 			o.Traces = args
 			if !asJSON {

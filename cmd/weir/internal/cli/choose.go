@@ -50,27 +50,27 @@ func (in *invocation) choose() (Service, error) {
 	case path == "group machine" && in.given("from"),
 		path == "explain" && in.given("top", "details", "range", "file", "json"),
 		path == "job start" && !slices.Contains([]string{"scrub", "verify-disk", "fill"}, in.args[0]):
-		in.target = theGateway
+		in.target = TheGateway
 	case path == "snapshot name":
 		if named, _ := in.answers(in.node(), in.isSnapshot); named || in.given("expire") {
-			in.target = theGateway // a node only names a point that has no name
+			in.target = TheGateway // a node only names a point that has no name
 		}
 	}
 
 	switch in.target {
-	case nodeFirst, eachCluster:
+	case NodeFirst, EachCluster:
 		return in.chooseNodeFirst(), nil
-	case theGateway, eachGateway:
+	case TheGateway, EachGateway:
 		return in.chooseGateway()
-	case theServer:
+	case TheServer:
 		return in.chooseServer()
-	case sourceFirst:
+	case SourceFirst:
 		return in.chooseSourceFirst(), nil
-	case theSource:
+	case TheSource:
 		return in.source(), nil
-	case theNodeUnlessChosen:
+	case TheNodeUnlessChosen:
 		in.noteOthers("has its own settings and files", in.gateways())
-	case theNode:
+	case TheNode:
 		in.noteDirection()
 	}
 	return in.node(), nil

@@ -15,10 +15,6 @@ import (
 // groupWords are the words of usage lines and flag descriptions that stand for existing groups.
 var groupWords = []string{"GROUP", "GROUPS", "GATEWAY/GROUP"}
 
-// groupDestroyers delete a group or its recovery points. They take the name of a volume only if the
-// group has no other volume.
-var groupDestroyers = []string{"group delete", "snapshot thin"}
-
 // resolveGroups replaces the name of a volume by that of its group, wherever the command line takes
 // a group.
 func (in *invocation) resolveGroups() (err error) {
@@ -96,7 +92,7 @@ func (in *invocation) resolveGroup(name string) (string, error) {
 			in.note("%s stands for the group %s, and not for the volume %[1]s in group %[3]s", name, group.Title(), other.Title())
 		}
 		return name, nil
-	case slices.Contains(groupDestroyers, pathOf(in.command)):
+	case propertiesOf(in.command).DeletesGroupData:
 		return found.Name, found.CheckAlone(in.command)
 	}
 

@@ -24,7 +24,7 @@ type invocation struct {
 	command *cobra.Command
 	args    []string
 	remote  *Remote
-	target  target
+	target  Target
 	subject subject
 
 	services []Service // the node and its gateways; nil unless the command must choose among them
@@ -49,7 +49,7 @@ func addInvocation(c *cobra.Command) {
 			command: c,
 			args:    slices.Clone(args),
 			remote:  flag.Value.(serviceFlag).remote,
-			target:  targetOf(c),
+			target:  propertiesOf(c).Target,
 			subject: subjectOf(c, args),
 		}
 		return in.remote.adviseOnRefusal(in.run(body))
@@ -86,16 +86,9 @@ func (in *invocation) given(flags ...string) bool {
 // flag returns the value of a flag that the command has.
 func (in *invocation) flag(name string) string { return in.command.Flag(name).Value.String() }
 
-// destructiveCommands delete or replace data, or the rules that protect it. Their user may mean an
-// outdated copy, so they are never printed for another gateway.
-var destructiveCommands = []string{
-	"group delete", "group overwrite", "group restore", "group takeover", "session forget",
-	"snapshot schedule delete", "volume access clear", "volume delete",
-}
-
 // referToGateway names the gateway that can answer a command which a node has refused for its role.
 func (in *invocation) referToGateway(err error) error {
-	needsGateway := in.target == theGateway || in.target == theServer || in.target == eachGateway
+	needsGateway := in.target == TheGateway || in.target == TheServer || in.target == EachGateway
 	if !needsGateway || in.subject.name == "" || !errors.Is(err, api.ErrUnsupported) {
 		return err
 	}
@@ -113,7 +106,7 @@ func (in *invocation) referToGateway(err error) error {
 
 	refusal := *api.ProblemOf(err)
 	gateway := groups[0].Gateway.Name
-	if slices.Contains(destructiveCommands, pathOf(in.command)) {
+	if propertiesOf(in.command).Destructive {
 		refusal.Action = api.Steps(
 			fmt.Sprintf("nothing was changed; %s names the live data, which gateway %s has", in.subject.object(), gateway),
 			api.Step("if you mean an outdated copy, use the name that its own gateway shows; to see that name, run there",

@@ -31,18 +31,18 @@ func (in *invocation) isList() bool {
 	if in.subject.name != "" || len(in.args) > 0 || in.given("group", "plan") {
 		return false
 	}
-	if in.target == eachDaemonInText {
+	if in.target == EachDaemonInText {
 		return !in.remote.JSON
 	}
-	return in.target == eachCluster || in.target == eachDaemon || in.target == eachGateway
+	return in.target == EachCluster || in.target == EachDaemon || in.target == EachGateway
 }
 
 // listed returns the services that have a part of the list.
 func (in *invocation) listed() []Service {
 	switch in.target {
-	case eachGateway:
+	case EachGateway:
 		return in.gateways()
-	case eachCluster:
+	case EachCluster:
 		var clusters []string
 		isKnown := func(ctx context.Context, d *client.Client) (bool, error) {
 			st, err := d.Status(ctx)

@@ -19,7 +19,13 @@ const expiryWarning = 30 * 24 * time.Hour
 
 // CertCommand returns weir cert.
 func CertCommand() *cobra.Command {
-	c := &cobra.Command{Use: "cert", Short: "Manage a cluster's certificates with an offline authority"}
+	c := &cobra.Command{
+		Use:   "cert",
+		Short: "Manage a cluster's certificates with an offline authority",
+		Example: "  weir cert show /srv/weir/certs\n" +
+			"  weir cert issue --ca pki/ca --out pki/gw2 --role gateway --name gw2\n" +
+			"  weir cert renew /srv/weir/certs --ca pki/ca",
+	}
 	c.AddCommand(certIssue(), certRenew(), certAuthority(), certShow())
 	return c
 }
@@ -28,9 +34,10 @@ func certIssue() *cobra.Command {
 	var ca, out, role, name string
 	var asJSON bool
 	c := &cobra.Command{
-		Use:   "issue --ca DIR --out DIR --role node|gateway|operator --name NAME",
-		Short: "Issue a certificate for a node, gateway or operator",
-		Args:  cobra.NoArgs,
+		Use:     "issue --ca DIR --out DIR --role node|gateway|operator --name NAME",
+		Short:   "Issue a certificate for a node, gateway or operator",
+		Args:    cobra.NoArgs,
+		Example: "  weir cert issue --ca pki/ca --out pki/gw2 --role gateway --name gw2",
 		RunE: func(c *cobra.Command, _ []string) error {
 			a, err := certs.OpenAuthority(ca)
 			if err != nil {
@@ -75,6 +82,7 @@ func certRenew() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Replaces node.crt in DIR. The key stays the same and does not have to be present. A running daemon loads the new file\n" +
 			"automatically. You need this only with an offline authority; if a node has the authority's key, renewal is automatic.",
+		Example: "  weir cert renew /srv/weir/certs --ca pki/ca",
 		RunE: func(c *cobra.Command, args []string) error {
 			a, err := certs.OpenAuthority(ca)
 			if err != nil {
@@ -104,6 +112,7 @@ func certAuthority() *cobra.Command {
 		Args:  cobra.NoArgs,
 		Long: "Use this when the authority expires, or its key is lost or stolen. It writes the same files as weir cluster init --out,\n" +
 			"and changes nothing else. Daemons with old and new certificates cannot connect to each other, so switch all nodes at once.",
+		Example: "  weir cert authority --replace /srv/weir/certs --out new-pki --nodes p1,p2,p3 --gateways gw1",
 		RunE: func(c *cobra.Command, _ []string) error {
 			l, err := certs.Open(old)
 			if err != nil {
@@ -134,9 +143,10 @@ func certAuthority() *cobra.Command {
 func certShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use:   "show FILE|DIR",
-		Short: "Show a certificate's identity and expiry date",
-		Args:  cobra.ExactArgs(1),
+		Use:     "show FILE|DIR",
+		Short:   "Show a certificate's identity and expiry date",
+		Args:    cobra.ExactArgs(1),
+		Example: "  weir cert show /srv/weir/certs",
 		RunE: func(c *cobra.Command, args []string) error {
 			infos, err := certs.Show(args[0])
 			if err != nil {
@@ -174,9 +184,11 @@ func showCert(p *output.Printer, i certs.Info, now time.Time) {
 func clusterCertificates() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, &cobra.Command{
-		Use:   "certificates",
-		Short: "List the certificates that are registered in the cluster",
-		Args:  cobra.NoArgs,
+		Use:         "certificates",
+		Short:       "List the certificates that are registered in the cluster",
+		Args:        cobra.NoArgs,
+		Example:     "  weir cluster certificates",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.CertificateList, error) {
 			return d.Certificates(c.Context())
 		}, func(p *output.Printer, l api.CertificateList) {
@@ -208,6 +220,8 @@ func clusterRevoke() *cobra.Command {
 		Long: "Run this on a node. It revokes all certificates issued for the name so far, also on open connections. A gateway keeps\n" +
 			"its recovery points and continues to serve its hosts. A node is first removed, as by weir cluster remove.\n" +
 			"The name can join again with a new key, through a token or weir cert issue.",
+		Example:     "  weir cluster revoke gw1",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.CertificateList, error) {
 			in.Name = args[0]
 			return d.Revoke(c.Context(), in)

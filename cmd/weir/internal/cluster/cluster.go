@@ -25,9 +25,20 @@ import (
 // Command returns weir cluster.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "cluster", Short: "Manage the provider cluster"}
+	c := &cobra.Command{
+		Use:   "cluster",
+		Short: "Manage the provider cluster",
+		Example: "  weir cluster status\n" +
+			"  weir cluster init --data /srv/weir --name p1\n" +
+			"  weir cluster token --role gateway --name gw1",
+	}
 	c.AddCommand(clusterInit(), clusterToken(), clusterJoin(), clusterTransfer(), clusterReplace(), clusterPlacement(), clusterAutopilot(), bucketCommand(&cli.Remote{}),
-		cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes"})),
+		cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{
+			Use:         "status",
+			Short:       "Show the cluster and its nodes",
+			Example:     "  weir cluster status",
+			Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
+		})),
 		clusterRemove(r), clusterRevoke(), clusterCertificates(), clusterSite(), clusterRetention(), clusterDefaults(),
 	)
 	return c
@@ -41,6 +52,8 @@ func clusterRemove(r *cli.Remote) *cobra.Command {
 		Long: "The command is refused until enough other nodes have ingested all committed data. With --force, recovery points that\n" +
 			"they lack can be lost when the next node fails.\n\n" +
 			"The node's certificate is revoked, but it can still be used to rejoin for an hour. To prevent that, use weir cluster revoke.",
+		Example:     "  weir cluster remove p3",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 	}))
 	c.Flags().BoolVar(&in.Force, "force", false, "remove the node even if too few other nodes have its data")
 	return c
@@ -66,6 +79,8 @@ func clusterInit() *cobra.Command {
 			"weir provider --bootstrap. Other nodes and gateways join through weir cluster token and weir cluster join.\n\n" +
 			"With --out, it creates the authority in DIR/ca, and a certificate in DIR/NAME for each node and gateway. Copy each\n" +
 			"directory to its computer and pass it as --certs. Keep DIR/ca offline; you need it only to issue and renew certificates.",
+		Example: "  weir cluster init --data /srv/weir --name p1\n" +
+			"  weir cluster init --out pki --nodes p1,p2,p3 --gateways gw1   # with an offline authority",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if data != "" {
 				return initFirstNode(c, data, name, asJSON)
@@ -162,9 +177,11 @@ func showCluster(p *output.Printer, c api.Cluster) {
 // bucketCommand returns weir cluster bucket.
 func bucketCommand(r *cli.Remote) *cobra.Command {
 	return cli.WithRemoteFlags(r, &cobra.Command{
-		Use:   "bucket",
-		Short: "Show a node's S3 bucket, with its usage and errors",
-		Args:  cobra.NoArgs,
+		Use:         "bucket",
+		Short:       "Show a node's S3 bucket, with its usage and errors",
+		Args:        cobra.NoArgs,
+		Example:     "  weir cluster bucket",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (*api.Bucket, error) {
 			st, err := d.Status(c.Context())
 			if err != nil {

@@ -26,7 +26,8 @@ func clusterDefaults() *cobra.Command {
 		Long: "The defaults apply to all present and future machines that have no setting of their own. Set them on a provider node.\n" +
 			"The --keep flags replace the whole rule, and the recovery points that it does not keep are deleted within seconds.\n" +
 			"Only --keep-journal, given alone, leaves the counts as they are.",
-		Example: "  weir cluster defaults\n  weir cluster defaults --keep-daily 7 --keep-weekly 4\n  weir cluster defaults --standby /srv/standby",
+		Example:     "  weir cluster defaults\n  weir cluster defaults --keep-daily 7 --keep-weekly 4\n  weir cluster defaults --standby /srv/standby",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Defaults, error) {
 			if cli.HasKeepFlag(c) {
 				rule, err := cli.KeepRule(c, counts, func() (api.Retention, error) {

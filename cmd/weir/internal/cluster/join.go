@@ -30,6 +30,8 @@ func clusterToken() *cobra.Command {
 		Long: "Prints a token for weir cluster join. Run it on a provider node, or give --admin of one. The token contains the\n" +
 			"cluster's addresses, the fingerprint of its certificate authority, and a secret. Anyone who has it can join once, until\n" +
 			"it expires.",
+		Example:     "  weir cluster token --role gateway --name gw1",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
 			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{
 				Role:    role,
@@ -54,17 +56,21 @@ func clusterToken() *cobra.Command {
 
 	c.AddCommand(
 		&cobra.Command{
-			Use:   "list",
-			Short: "List the join tokens",
-			Args:  cobra.NoArgs,
+			Use:         "list",
+			Short:       "List the join tokens",
+			Args:        cobra.NoArgs,
+			Example:     "  weir cluster token list",
+			Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.JoinToken, error) {
 				return d.JoinTokens(c.Context())
 			}, func(p *output.Printer, list []api.JoinToken) { showTokens(p, list, time.Now()) }),
 		},
 		&cobra.Command{
-			Use:   "revoke JOIN-TOKEN",
-			Short: "Revoke a token",
-			Args:  cobra.ExactArgs(1),
+			Use:         "revoke JOIN-TOKEN",
+			Short:       "Revoke a token",
+			Args:        cobra.ExactArgs(1),
+			Example:     "  weir cluster token revoke ID",
+			Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.Do(func(d *client.Client) error { return d.RevokeJoinToken(c.Context(), args[0]) })
 			},
@@ -111,6 +117,7 @@ func clusterJoin() *cobra.Command {
 		Args:              cli.TokenArgs(cobra.ExactArgs(1)),
 		Long: "Creates a key, presents the token to the cluster, and stores the issued certificate in DIR/certs. If TOKEN is -, it is\n" +
 			"read from the standard input, which keeps it out of the process list.",
+		Example: "  weir cluster join - --data /srv/weir --name p2 < token.txt",
 		RunE: func(c *cobra.Command, args []string) error {
 			if data == "" {
 				data = os.Getenv("WEIR_DATA")

@@ -19,9 +19,11 @@ import (
 func clusterTransfer() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, &cobra.Command{
-		Use:   "transfer [NODE]",
-		Short: "Make another node the leader, for example before maintenance",
-		Args:  cobra.MaximumNArgs(1),
+		Use:         "transfer [NODE]",
+		Short:       "Make another node the leader, for example before maintenance",
+		Args:        cobra.MaximumNArgs(1),
+		Example:     "  weir cluster transfer p2",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Cluster, error) {
 			return d.TransferLead(c.Context(), strings.Join(args, ""))
 		}, showCluster),
@@ -37,6 +39,8 @@ func clusterReplace() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Removes an unreachable node from the cluster. Its groups move to other nodes, if there are enough. A replacement joins\n" +
 			"through weir cluster token and weir cluster join, under the same name or a new one.",
+		Example:     "  weir cluster replace p3 --wait",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			var p api.Placement
 			err := r.Do(func(d *client.Client) (err error) {
@@ -63,7 +67,12 @@ func clusterReplace() *cobra.Command {
 
 func clusterPlacement() *cobra.Command {
 	r := &cli.Remote{}
-	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{Use: "placement", Short: "Show the groups whose replicas are still moving between nodes"}))
+	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{
+		Use:         "placement",
+		Short:       "Show the groups whose replicas are still moving between nodes",
+		Example:     "  weir cluster placement",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
+	}))
 }
 
 func showPlacement(p *output.Printer, v api.Placement) {
@@ -90,6 +99,8 @@ func clusterAutopilot() *cobra.Command {
 		Short: "Show or set the automatic removal of unreachable nodes",
 		Long: "With cleanup on, the leader removes a node that has been unreachable for the grace period, as weir cluster replace does,\n" +
 			"provided that enough online nodes remain. Cleanup is off by default.",
+		Example:     "  weir cluster autopilot --cleanup on --grace 12h",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 	}
 
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Autopilot, error) {

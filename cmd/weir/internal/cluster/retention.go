@@ -24,6 +24,7 @@ func clusterRetention() *cobra.Command {
 			"day. No gateway can delete these points. Set it on a provider node. Only root on a node can shorten it, with --shorten.",
 		Example:           "  weir cluster retention\n  weir cluster retention 7\n  weir cluster retention none --shorten",
 		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (m api.MinimumRetention, err error) {
 			if len(args) == 0 && in.Shorten {
 				return m, fmt.Errorf("%w: --shorten needs a number of days, or none", exit.ErrUsage)

@@ -26,6 +26,7 @@ func clusterSite() *cobra.Command {
 			"may take over the VMs of the others, and read their recovery points. A gateway or node belongs to at most one site.",
 		Example:           "  weir cluster site home gw1 gw2 gw3\n  weir cluster site home gw3 --remove\n  weir cluster site",
 		ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations:       cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.SiteList, error) {
 			if len(args) > 0 {
 				in.Name, in.Gateways = args[0], args[1:]

@@ -209,7 +209,9 @@ func UpCommand() *cobra.Command {
 		Short: "Run a gateway and a single provider node in one process",
 		Long:  "Runs a gateway and a provider cluster of one node in one process, until SIGTERM. Existing volumes and disks are reused.",
 		Args:  cobra.NoArgs,
-		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleAll) },
+		Example: "  weir up --data /srv/weir --volume web:20G --disk web:raw:/srv/standby/web.img\n" +
+			"  weir up --config /etc/weir/up.yaml",
+		RunE: func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleAll) },
 	}
 
 	f.common(c)
@@ -232,7 +234,9 @@ func GatewayCommand() *cobra.Command {
 		Use:   "gateway --data DIR --providers HOST:PORT,...",
 		Short: "Run a gateway, which serves volumes and replicates them to a provider cluster",
 		Args:  cobra.NoArgs,
-		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleGateway) },
+		Example: "  weir gateway --data /srv/weir --token \"$TOKEN\" --name gw1   # first start: joins the cluster\n" +
+			"  weir gateway --data /srv/weir --providers p1.example:8481 --volume web:20G",
+		RunE: func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleGateway) },
 	}
 
 	f.common(c)
@@ -252,7 +256,9 @@ func ProviderCommand() *cobra.Command {
 		Use:   "provider --data DIR --name N --listen HOST:PORT [--bootstrap | --join HOST:PORT]",
 		Short: "Run a node of the provider cluster",
 		Args:  cobra.NoArgs,
-		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleProvider) },
+		Example: "  weir provider --data /srv/weir --listen p1.example:8481 --bootstrap   # first node, after weir cluster init\n" +
+			"  weir provider --data /srv/weir --listen p2.example:8481 --name p2 --token \"$TOKEN\"   # further nodes",
+		RunE: func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleProvider) },
 	}
 
 	f.common(c)
@@ -297,6 +303,8 @@ func DemoCommand() *cobra.Command {
 			"deletion, and cuts over to the standby disk. After each part, it compares the result with the written\n" +
 			"data, byte by byte. The exit code is 6 if anything differs.",
 		Args: cobra.NoArgs,
+		Example: "  weir demo\n" +
+			"  weir demo --hold   # keeps running, so that you can open the web interface",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {
 				opt.Out = c.OutOrStdout()

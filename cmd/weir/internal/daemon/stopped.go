@@ -71,10 +71,16 @@ func keysCommand() *cobra.Command {
 		Long: "These commands manage the data keys that encrypt a node's packs. The node must be stopped. The wrapping key comes from\n" +
 			"the section encryption of the configuration file, or from --key-file.",
 	}
-	c.AddCommand(
-		keysSubcommand("list", "List the data keys, and check that they can be unwrapped", false, false),
-		keysSubcommand("rotate", "Give each group a new data key for new packs", true, false),
-		keysSubcommand("rewrap", "Rewrap all data keys with the configured wrapping key; no pack is rewritten", false, true))
+
+	list := keysSubcommand("list", "List the data keys, and check that they can be unwrapped", false, false)
+	list.Example = "  weir provider keys list --config /etc/weir/provider.yaml --data /var/lib/weir/provider"
+	rotate := keysSubcommand("rotate", "Give each group a new data key for new packs", true, false)
+	rotate.Example = "  weir provider keys rotate --config /etc/weir/provider.yaml --data /var/lib/weir/provider"
+	rewrap := keysSubcommand("rewrap", "Rewrap all data keys with the configured wrapping key; no pack is rewritten", false, true)
+	rewrap.Example = "  weir provider keys rewrap --data /srv/weir --key-file new.key --older-key-file old.key"
+
+	c.Example = list.Example + "\n" + rotate.Example + "\n" + rewrap.Example
+	c.AddCommand(list, rotate, rewrap)
 	return c
 }
 
@@ -145,7 +151,12 @@ func showKeys(p *output.Printer, list []appliance.DataKey) {
 
 // indexCommand returns weir provider index.
 func indexCommand() *cobra.Command {
-	c := &cobra.Command{Use: "index", Short: "Repair a node's snapshot index"}
+	c := &cobra.Command{
+		Use:   "index",
+		Short: "Repair a node's snapshot index",
+		Example: "  weir provider index rebuild --data /srv/weir\n" +
+			"  weir provider index rebuild --data /var/lib/weir/provider --config /etc/weir/provider.yaml   # with a bucket or encryption",
+	}
 	c.AddCommand(indexRebuild())
 	return c
 }
@@ -166,6 +177,8 @@ func indexRebuild() *cobra.Command {
 			"The old index is kept as DIR/provider/replica/index.before. Remove it once the node has started. Recovery points that\n" +
 			"cannot be rebuilt are left out and listed; most are deleted ones whose packs partly remain. The old packs are then kept in\n" +
 			"store.before. Remove it if you miss no recovery point. While it exists, another rebuild is refused.",
+		Example: "  weir provider index rebuild --data /srv/weir\n" +
+			"  weir provider index rebuild --data /var/lib/weir/provider --config /etc/weir/provider.yaml   # with a bucket or encryption",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := node.config()
 			if err != nil {
@@ -263,6 +276,7 @@ func recoverCommand() *cobra.Command {
 			"Never start another node of the old cluster again; empty its data directory, and join it as a new node.\n\n" +
 			"On a computer without the old data directory, also give --name, and --cluster with the UUID under which the bucket stores\n" +
 			"the packs. The node then gets a new authority, so the gateways need new certificates.",
+		Example: "  weir provider recover --data /var/lib/weir/provider --config /etc/weir/provider.yaml",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := node.config()
 			if err != nil {

@@ -18,6 +18,9 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+var decisionContinues = api.Step("The gateway still carries out a decision that it has received. To check, run",
+	"weir group show SUBJECT")
+
 func groupRestore(r *cli.Remote) *cobra.Command {
 	var from string
 	var disks []string
@@ -29,6 +32,12 @@ func groupRestore(r *cli.Remote) *cobra.Command {
 
 	c.Long = "With --from, a group that this gateway lacks is created, under its name in the cluster unless GROUP is given.\n" +
 		"The restore continues in the gateway if the command is interrupted, and after a restart, until it succeeds or is canceled."
+	c.Example = "  weir group restore --from gw1/shop"
+	c.Annotations = cli.Properties{
+		Target:         cli.TheGateway,
+		Destructive:    true,
+		AfterInterrupt: api.Steps(decisionContinues, api.Step("To cancel it, run", "weir group restore SUBJECT --cancel")),
+	}.Annotations()
 
 	restore := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -62,7 +71,10 @@ func cancelRestore(c *cobra.Command, d *client.Client, args []string) (api.Group
 }
 
 func groupAct(r *cli.Remote, act, short string) *cobra.Command {
-	return decisionCommand(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
+	c := decisionCommand(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
+	c.Example = "  weir group " + act + " shop"
+	c.Annotations = cli.Properties{Target: cli.TheGateway, Destructive: true, AfterInterrupt: decisionContinues}.Annotations()
+	return c
 }
 
 // decisionCommand returns a command that sends a decision and waits for the gateway to complete it.

@@ -37,6 +37,9 @@ func Command() *cobra.Command {
 			"  overwrite  the gateway is right: its content becomes the next point, and the previous point is kept\n" +
 			"             as a snapshot\n\n" +
 			"The group is then reopened, which disconnects its hosts. Other groups are not affected.",
+		Example: "  weir group list\n" +
+			"  weir group show shop\n" +
+			"  weir group objective 5m shop",
 	}
 
 	r.AddFlags(c)
@@ -44,9 +47,11 @@ func Command() *cobra.Command {
 	c.AddCommand(
 		groupMachine(r),
 		&cobra.Command{
-			Use:   "show [GROUP]",
-			Short: "Show a group's state, your choices if it is read-only, and its branches",
-			Args:  cobra.MaximumNArgs(1),
+			Use:         "show [GROUP]",
+			Short:       "Show a group's state, your choices if it is read-only, and its branches",
+			Args:        cobra.MaximumNArgs(1),
+			Example:     "  weir group show shop",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 			RunE: cli.Call(r, fetchGroups, func(p *output.Printer, l []api.Group) {
 				for i, g := range l {
 					if i > 0 {
@@ -97,10 +102,11 @@ const weightHelp = "Busy groups share the processor, disk, link and write log in
 func groupCreate(r *cli.Remote) *cobra.Command {
 	var in calls.With[api.GroupCreate]
 	c := &cobra.Command{
-		Use:     "create NAME",
-		Short:   calls.CreateGroup.Summary,
-		Args:    cobra.ExactArgs(1),
-		Example: "  weir group create shop\n  weir volume create web 20G --group shop",
+		Use:         "create NAME",
+		Short:       calls.CreateGroup.Summary,
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir group create shop\n  weir volume create web 20G --group shop",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			if in.Body.Name = args[0]; in.Body.Weight == 0 { // the API would treat 0 as unset
 				return api.Group{}, fmt.Errorf("%w: a weight of 0: want 1 to %d", exit.ErrUsage, api.WeightMax)
@@ -123,6 +129,12 @@ func groupDelete(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Delete or move its volumes first. A read-only group, such as one that was cut over, is removed with its volumes. Its\n" +
 			"directory is then moved aside on the gateway, and weir events shows where. The group main cannot be deleted.",
+		Example: "  weir group delete shop",
+		Annotations: cli.Properties{
+			Target:           cli.TheGateway,
+			Destructive:      true,
+			DeletesGroupData: true,
+		}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
 			in := calls.OfGroup{Group: args[0]}
 			g, err := client.Do(c.Context(), d, calls.GetGroup, in)
@@ -143,10 +155,12 @@ func groupDelete(r *cli.Remote) *cobra.Command {
 
 func groupWeight(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "weight WEIGHT [GROUP]",
-		Short: "Set a group's share among busy groups",
-		Long:  weightHelp,
-		Args:  cobra.RangeArgs(1, 2),
+		Use:         "weight WEIGHT [GROUP]",
+		Short:       "Set a group's share among busy groups",
+		Long:        weightHelp,
+		Args:        cobra.RangeArgs(1, 2),
+		Example:     "  weir group weight 200 shop",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			w, err := strconv.Atoi(args[0])
 			if err != nil {
@@ -169,9 +183,11 @@ func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.G
 func groupList(r *cli.Remote) *cobra.Command {
 	var st api.Status
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the groups, starting with those that need attention",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		Short:       "List the groups, starting with those that need attention",
+		Args:        cobra.NoArgs,
+		Example:     "  weir group list",
+		Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ []api.Group, err error) {
 			st, err = d.Status(c.Context())
 			return st.Groups, err
@@ -186,6 +202,9 @@ func groupPurge(r *cli.Remote) *cobra.Command {
 		Short: calls.PurgeGroup.Summary,
 		Args:  cobra.ExactArgs(1),
 		Long:  "Run it at the gateway after weir group delete; or, if that gateway is gone, at a provider with GATEWAY/NAME.",
+		Example: "  weir group purge shop   # shows what would be deleted\n" +
+			"  weir group purge shop --yes",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupPurged, error) {
 			g, err := purge(c, d, api.GroupPurge{Group: args[0], DryRun: !yes})
 			if err == nil && !yes {
@@ -229,6 +248,8 @@ func groupGrant(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a provider node. The gateway may then read the group's recovery points, and take the group over at any time.\n" +
 			"A gateway without volumes needs no grant for a group whose own gateway is gone or has cut it over.",
+		Example:     "  weir group grant gw1/shop --to gw2",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Granted, error) {
 			in.Group = args[0]
 			return d.Grant(c.Context(), in)

@@ -22,6 +22,8 @@ func groupLag(r *cli.Remote) *cobra.Command {
 		Long: "Shows how replication spent the last minute. The bottleneck of a lagging group is the stage with the largest share:\n" +
 			"packaging (on the gateway), gateway_disk, link, provider_disk or quorum. The bottleneck source means that every stage\n" +
 			"keeps up with the hosts. CAPACITY is the write rate that a stage could handle if it never waited for another.",
+		Example:     "  weir group lag shop",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 	})
 }
 

@@ -42,7 +42,8 @@ func groupMachine(r *cli.Remote) *cobra.Command {
 		Long: "The definition is stored with the group's recovery points, so each point boots with the hardware that it had. The command\n" +
 			"prints YAML, which you can edit and give to --from. That flag also reads libvirt XML, OVF, VMX and a Proxmox VE .conf,\n" +
 			"and lists what it cannot keep. If a file is refused, the previous definition stays in force.",
-		Example: "  weir group machine db\n  virsh dumpxml db | weir group machine db --from -\n  weir group machine db --from db.vmx --disk scsi0:0=db-os --disk scsi0:1=db-data",
+		Example:     "  weir group machine db\n  virsh dumpxml db | weir group machine db --from -\n  weir group machine db --from db.vmx --disk scsi0:0=db-os --disk scsi0:1=db-data",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if o.from == "" && (o.dryRun || len(o.disks) > 0) {
 				return fmt.Errorf("%w: --disk and --dry-run need --from", exit.ErrUsage)

@@ -33,6 +33,9 @@ func groupLock(r *cli.Remote) *cobra.Command {
 		Long: "Once an hour the cluster locks the group's newest point for two days, and once a day it locks one for DAYS. No command,\n" +
 			"retention rule or clock at the gateway can delete a locked point. Set the lock on a provider node. It needs a quota, and\n" +
 			"--dry-run shows how large that must be. Only root on a provider node can shorten or remove a lock, with --shorten.",
+		Example: "  weir group lock shop 30 --dry-run\n" +
+			"  weir group lock shop 30 --quota 500G",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (l api.Lock, err error) {
 			if args, err = lookup.GroupAndValue(c, d, args, isDays); err != nil {
 				return l, err
@@ -77,6 +80,8 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 			"At the quota, replication of the group pauses, and hosts continue while the gateway's disk has space. Replication\n" +
 			"resumes when you raise the quota or retention frees space. A quota never deletes a point. BYTES takes units, such as\n" +
 			"500G.",
+		Example:     "  weir group quota shop 500G",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Quota, error) {
 			args, err := lookup.GroupAndValue(c, d, args, isQuota)
 			if err != nil {
@@ -164,6 +169,8 @@ func groupLimit(r *cli.Remote) *cobra.Command {
 			"The limit applies immediately, and survives a restart. The schedule \"default\" returns to the daemon's configuration.\n" +
 			"Bytes are counted as they are sent to the provider, before TLS. To show the limit, give no schedule: weir group limit\n" +
 			"--group shop.",
+		Example:     "  weir group limit \"08:00-18:00 mon-fri 20Mbit; else unlimited\" shop",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			if len(args) > 0 {
 				return changeGroup(c, d, args[1:], api.GroupChange{Limit: &api.LimitChange{Schedule: args[0], Zone: zone}})
@@ -198,6 +205,8 @@ func groupMode(r *cli.Remote) *cobra.Command {
 		Long: "async: a flush is acknowledged when the data is on stable storage at the gateway. A slow or broken link delays no host.\n" +
 			"sync: it is acknowledged when the provider has committed the data too. Hosts wait while the link is down. With\n" +
 			"--degrade-after they wait at most that long, and the group then behaves as in async until replication keeps up again.",
+		Example:     "  weir group mode sync shop --degrade-after 30s",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupMode, error) {
 			group, err := lookup.Group(c, d, args[1:])
 			if err != nil {
@@ -219,6 +228,8 @@ func groupObjective(r *cli.Remote) *cobra.Command {
 		Args:  cobra.RangeArgs(1, 2),
 		Long: "When the oldest uncommitted write is older than this, the status is degraded on both sites, and the alert \"lag\" fires.\n" +
 			"It replaces the setting rpo for this group, and survives a restart. Without an objective, the limit is 5 minutes.",
+		Example:     "  weir group objective 5m shop",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			seconds := 0.0
 			if args[0] != "off" {
@@ -248,6 +259,8 @@ func groupThrottle(r *cli.Remote) *cobra.Command {
 		Long: "A lagging group catches up only while hosts write less than can be committed; weir status shows both rates. With\n" +
 			"throttle on, hosts are limited to 80 % of the commit rate, but at least 1 MiB/s, while the write log is half full or has\n" +
 			"overflowed. The setting survives a restart.",
+		Example:     "  weir group throttle on shop",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			on := args[0] == "on"
 			if !on && args[0] != "off" {

@@ -23,7 +23,8 @@ func groupStandby(r *cli.Remote) *cobra.Command {
 			"  required  always required\n" +
 			"  none      recovery points are enough; after a cutover, the group needs no protection from Weir\n\n" +
 			"Each call replaces the list of exceptions. A failover continues without the excepted volumes.",
-		Example: "  weir group standby none scratch\n  weir group standby required shop --except swap",
+		Example:     "  weir group standby none scratch\n  weir group standby required shop --except swap",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			return changeGroup(c, d, args[1:], api.GroupChange{Standby: &api.StandbyPolicy{Mode: args[0], Except: except}})
 		}, showStandby),

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/appliance/image/welcome"
 	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/target/shell"
 )
 
 const (
@@ -39,16 +40,23 @@ func Command() *cobra.Command {
 		Use:   "appliance",
 		Short: "Set up and update the appliance image",
 		Long:  "The appliance image runs these commands at boot and on its console. Only key and sign are useful on other systems.",
+		Example: "  weir appliance key update.key\n" +
+			"  weir appliance sign weir.update --key update.key\n" +
+			"  weir appliance update weir.update",
 	}
 
-	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
-		c.AddCommand(&cobra.Command{
-			Use:   use,
-			Short: short,
-			Long:  long,
-			Args:  args,
-			RunE:  func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) },
-		})
+	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) *cobra.Command {
+		sub := &cobra.Command{
+			Use:     use,
+			Short:   short,
+			Long:    long,
+			Args:    args,
+			Example: "  " + shell.Join("weir", "appliance", use),
+			Hidden:  true, // the appliance's services run it
+			RunE:    func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) },
+		}
+		c.AddCommand(sub)
+		return sub
 	}
 
 	add("setup", "Mount the data disk and install the settings", "Reads the boot settings, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the\n"+
@@ -58,7 +66,10 @@ func Command() *cobra.Command {
 	add("console", "Run the console menu", "Shows the addresses and the status, and runs the commands that you type.", cobra.NoArgs, serveConsole)
 	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+
 		"minutes, it reboots into the previous version.", cobra.NoArgs, confirmVersion)
-	add("rollback", "Return to the previous version", "Selects the previous version for the next boot.", cobra.NoArgs, rollBack)
+
+	rollback := add("rollback", "Return to the previous version", "Selects the previous version for the next boot.", cobra.NoArgs, rollBack)
+	rollback.Hidden = false
+
 	c.AddCommand(systemCommand(), updateCommand(), keyCommand(), signCommand())
 	return c
 }

@@ -16,11 +16,13 @@ import (
 
 func systemCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "system",
-		Short: "Run the privileged operations of the System page",
-		Args:  cobra.NoArgs,
-		Long:  "Answers the daemons on the socket that systemd passes to it.",
-		RunE:  serveSystem,
+		Use:     "system",
+		Short:   "Run the privileged operations of the System page",
+		Args:    cobra.NoArgs,
+		Long:    "Answers the daemons on the socket that systemd passes to it.",
+		Example: "  weir appliance system",
+		Hidden:  true, // the appliance's services run it
+		RunE:    serveSystem,
 	}
 }
 

@@ -56,7 +56,8 @@ func updateCommand() *cobra.Command {
 		Long: "Installs the new version beside the running one. It starts on trial at the next boot. Without FILE, the command looks\n" +
 			"for the file on the attached disks. The file must be signed with a key that the image or the settings name, and must not\n" +
 			"be older than the newest version that has run here.",
-		RunE: func(c *cobra.Command, args []string) error { return installUpdate(c, args, agreed) },
+		Example: "  weir appliance update weir.update",
+		RunE:    func(c *cobra.Command, args []string) error { return installUpdate(c, args, agreed) },
 	}
 
 	c.Flags().BoolVar(&agreed.Unsigned, "unsigned", false, "install a file that is not signed with a trusted key")
@@ -102,6 +103,7 @@ func keyCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Creates an Ed25519 key, writes the private key to FILE as PEM, and prints the public key. Put that line into update_keys\n" +
 			"of the boot settings, or build it into the image (UPDATE_KEY=FILE make image).",
+		Example: "  weir appliance key update.key",
 		RunE: func(c *cobra.Command, args []string) error {
 			do := slots.NewKey
 			if public {
@@ -122,10 +124,11 @@ func keyCommand() *cobra.Command {
 func signCommand() *cobra.Command {
 	key := ""
 	c := &cobra.Command{
-		Use:   "sign FILE",
-		Short: "Sign an update file",
-		Args:  cobra.ExactArgs(1),
-		Long:  "Signs the update file with a key from weir appliance key, or from openssl genpkey -algorithm ed25519.",
+		Use:     "sign FILE",
+		Short:   "Sign an update file",
+		Args:    cobra.ExactArgs(1),
+		Long:    "Signs the update file with a key from weir appliance key, or from openssl genpkey -algorithm ed25519.",
+		Example: "  weir appliance sign weir.update --key update.key",
 		RunE: func(c *cobra.Command, args []string) error {
 			m, err := slots.Sign(args[0], key)
 			if err == nil {

@@ -23,14 +23,19 @@ func AlertCommand() *cobra.Command {
 		Short: "Alerts and their receivers: list, rules, add, remove, silence, test",
 		Long: "The rules apply with their defaults, unless the configuration file changes them below \"alerts\". Without a receiver, alerts\n" +
 			"appear only here, in weir status, in events and in metrics. Add one with weir alert add, or in the configuration file.",
+		Example: "  weir alert list\n" +
+			"  weir alert test\n" +
+			"  weir alert silence lag shop --for 4h --reason \"link maintenance\"",
 	}
 
 	r.AddFlags(c)
 
 	test := &cobra.Command{
-		Use:   "test",
-		Short: "Send a test message to each receiver",
-		Args:  cobra.NoArgs,
+		Use:         "test",
+		Short:       "Send a test message to each receiver",
+		Args:        cobra.NoArgs,
+		Example:     "  weir alert test",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
 			if err != nil {
@@ -57,13 +62,24 @@ func AlertCommand() *cobra.Command {
 	}
 
 	c.AddCommand(
-		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "List the firing alerts, and then the resolved ones"}),
-		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "List the alert rules"}),
+		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{
+			Use:         "list",
+			Short:       "List the firing alerts, and then the resolved ones",
+			Example:     "  weir alert list",
+			Annotations: cli.Properties{Target: cli.EachDaemon}.Annotations(),
+		}),
+		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{
+			Use:         "rules",
+			Short:       "List the alert rules",
+			Example:     "  weir alert rules",
+			Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
+		}),
 		addReceiverCommand(r),
 		cli.FromCall(r, calls.RemoveAlertReceiver, nil, nil, &cobra.Command{
-			Use:     "remove",
-			Short:   "Remove a receiver by the ID that weir alert list shows",
-			Example: "  weir alert remove g5xj3yc4",
+			Use:         "remove",
+			Short:       "Remove a receiver by the ID that weir alert list shows",
+			Example:     "  weir alert remove g5xj3yc4",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		}),
 		test, silenceCommand(r), unsilenceCommand(r),
 	)
@@ -141,6 +157,8 @@ func silenceCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.MaximumNArgs(2),
 		Long: "Stops notifying receivers for a time: of all alerts, of those of one rule, or of one subject of a rule. The alerts still\n" +
 			"appear in weir alert list, in events and in metrics. An alert that is still firing when the silence ends is sent then.",
+		Example:     "  weir alert silence lag shop --for 4h --reason \"link maintenance\"",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Silence, error) {
 			for i, to := range []*string{&in.Rule, &in.Subject} {
 				if i < len(args) {
@@ -160,7 +178,12 @@ func silenceCommand(r *cli.Remote) *cobra.Command {
 }
 
 func unsilenceCommand(r *cli.Remote) *cobra.Command {
-	return cli.FromCall(r, calls.EndSilence, nil, nil, &cobra.Command{Use: "unsilence", Short: "End a silence early"})
+	return cli.FromCall(r, calls.EndSilence, nil, nil, &cobra.Command{
+		Use:         "unsilence",
+		Short:       "End a silence early",
+		Example:     "  weir alert unsilence ID",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+	})
 }
 
 func showSilences(p *output.Printer, list []api.Silence) {

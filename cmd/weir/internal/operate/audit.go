@@ -25,9 +25,11 @@ func AuditCommand() *cobra.Command {
 	var failed bool
 	limit := 50
 	c := &cobra.Command{
-		Use:   "audit",
-		Short: "Show the audit log of changes, newest first",
-		Args:  cobra.NoArgs,
+		Use:         "audit",
+		Short:       "Show the audit log of changes, newest first",
+		Args:        cobra.NoArgs,
+		Example:     "  weir audit --since 24h --failed",
+		Annotations: cli.Properties{Target: cli.EachDaemonInText}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.AuditEntry, error) {
 			q := url.Values{}
 			for name, v := range map[string]string{"who": who, "action": action, "target": target} {
@@ -83,9 +85,11 @@ func EventsCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var group string
 	c := &cobra.Command{
-		Use:   "events",
-		Short: "Print events as they happen, until interrupted",
-		Args:  cobra.NoArgs,
+		Use:         "events",
+		Short:       "Print events as they happen, until interrupted",
+		Args:        cobra.NoArgs,
+		Example:     "  weir events --group shop",
+		Annotations: cli.Properties{Target: cli.ByItself}.Annotations(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			var printing sync.Mutex
 			return r.DoAtEach(c, func(d *client.Client) error {

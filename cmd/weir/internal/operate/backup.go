@@ -25,15 +25,19 @@ func BackupCommand() *cobra.Command {
 			"That of a node also contains the recovery plans, the sites and the minimum retention.\n" +
 			"It includes private keys and secrets, so store it as securely as you store those.\n\n" +
 			"To keep recovery points of a VM, see weir protect vm --help.",
+		Example: "  weir backup config config.tar --data /var/lib/weir/gateway\n" +
+			"  weir backup fetch config.tar --context gw1\n" +
+			"  weir backup restore config.tar --data /var/lib/weir/gateway",
 	}
 
 	c.AddCommand(fetchBackupCommand())
 
 	var data string
 	save := &cobra.Command{
-		Use:   "config FILE",
-		Short: "Save the configuration in a data directory, even while the daemon runs",
-		Args:  cobra.ExactArgs(1),
+		Use:     "config FILE",
+		Short:   "Save the configuration in a data directory, even while the daemon runs",
+		Args:    cobra.ExactArgs(1),
+		Example: "  weir backup config config.tar --data /var/lib/weir/gateway",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if err != nil {
@@ -51,9 +55,10 @@ func BackupCommand() *cobra.Command {
 	}
 
 	load := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a saved configuration into an empty data directory",
-		Args:  cobra.ExactArgs(1),
+		Use:     "restore FILE",
+		Short:   "Restore a saved configuration into an empty data directory",
+		Args:    cobra.ExactArgs(1),
+		Example: "  weir backup restore config.tar --data /var/lib/weir/gateway",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -90,9 +95,11 @@ func BackupCommand() *cobra.Command {
 func fetchBackupCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
-		Use:   "fetch FILE",
-		Short: "Download the configuration of a running daemon",
-		Args:  cobra.ExactArgs(1),
+		Use:         "fetch FILE",
+		Short:       "Download the configuration of a running daemon",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir backup fetch config.tar --context gw1",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			d, err := r.Connect()
 			if err != nil {

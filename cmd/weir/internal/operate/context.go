@@ -24,6 +24,9 @@ func ContextCommand() *cobra.Command {
 			"weir/contexts.yaml in your configuration directory.\n\n" +
 			"A command uses the first of these that is set: --context; --admin, --data or --service; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA;\n" +
 			"the current context; the daemon on this computer.",
+		Example: "  weir context add gw1 --admin https://gw1.example:8480 --ca gw1.crt --token-file gw1.token\n" +
+			"  weir context list\n" +
+			"  weir context use gw1",
 	}
 	c.AddCommand(contextList(), contextUse(), contextAdd(), contextRemove())
 	return c
@@ -38,9 +41,10 @@ type listedContext struct {
 func contextList() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the contexts",
-		Args:  cobra.NoArgs,
+		Use:     "list",
+		Short:   "List the contexts",
+		Args:    cobra.NoArgs,
+		Example: "  weir context list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			list := []listedContext{}
 			err := withContexts(false, func(s *contexts.Set) error {
@@ -83,9 +87,10 @@ func showContexts(p *output.Printer, list []listedContext) {
 func contextUse() *cobra.Command {
 	var none bool
 	c := &cobra.Command{
-		Use:   "use CONTEXT",
-		Short: "Make a context the current one",
-		Args:  cobra.MaximumNArgs(1),
+		Use:     "use CONTEXT",
+		Short:   "Make a context the current one",
+		Args:    cobra.MaximumNArgs(1),
+		Example: "  weir context use gw1",
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := ""
 			if len(args) > 0 {
@@ -111,6 +116,7 @@ func contextAdd() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Saves a daemon's address and credentials under a name. The first context that you add becomes the current one.\n" +
 			"The command does not contact the daemon. To test the context, run: weir status --context NAME",
+		Example: "  weir context add gw1 --admin https://gw1.example:8480 --ca gw1.crt --token-file gw1.token",
 		RunE: func(_ *cobra.Command, args []string) error {
 			in.Name = args[0]
 
@@ -153,9 +159,10 @@ func contextAdd() *cobra.Command {
 
 func contextRemove() *cobra.Command {
 	return &cobra.Command{
-		Use:   "remove CONTEXT",
-		Short: "Remove a context, but not its token file",
-		Args:  cobra.ExactArgs(1),
+		Use:     "remove CONTEXT",
+		Short:   "Remove a context, but not its token file",
+		Args:    cobra.ExactArgs(1),
+		Example: "  weir context remove gw1",
 		RunE: func(_ *cobra.Command, args []string) error {
 			return withContexts(true, func(s *contexts.Set) error { return s.Remove(args[0]) })
 		},

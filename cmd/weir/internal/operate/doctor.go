@@ -85,9 +85,11 @@ func SupportCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var to string
 	c := &cobra.Command{
-		Use:   "support-bundle",
-		Short: "Collect status, configuration, events, metrics and stack traces in an archive without secrets",
-		Args:  cobra.NoArgs,
+		Use:         "support-bundle",
+		Short:       "Collect status, configuration, events, metrics and stack traces in an archive without secrets",
+		Args:        cobra.NoArgs,
+		Example:     "  weir support-bundle --out support.tar.gz",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
 			if err != nil {

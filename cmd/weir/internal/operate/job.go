@@ -18,24 +18,39 @@ import (
 // JobCommand returns weir job.
 func JobCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "job", Short: "Manage long operations that run in the daemon"}
+	c := &cobra.Command{
+		Use:   "job",
+		Short: "Manage long operations that run in the daemon",
+		Example: "  weir job list\n" +
+			"  weir job wait 12\n" +
+			"  weir job show 12",
+	}
 	r.AddFlags(c)
 
 	c.AddCommand(jobStart(r), jobWait(r),
 		&cobra.Command{
-			Use:   "list",
-			Short: "List jobs, the newest first",
-			Args:  cobra.NoArgs,
+			Use:         "list",
+			Short:       "List jobs, the newest first",
+			Args:        cobra.NoArgs,
+			Example:     "  weir job list",
+			Annotations: cli.Properties{Target: cli.EachDaemon}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Job, error) {
 				return d.Jobs(c.Context())
 			}, showJobs),
 		},
-		cli.FromCall(r, calls.GetJob, nil, showJob, &cobra.Command{Use: "show", Short: "Show a job with its log"}),
+		cli.FromCall(r, calls.GetJob, nil, showJob, &cobra.Command{
+			Use:         "show",
+			Short:       "Show a job with its log",
+			Example:     "  weir job show 12",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}),
 		&cobra.Command{
 			Use:               "cancel JOB",
 			ValidArgsFunction: cli.Complete(cli.RunningJobs),
 			Short:             "Cancel a job",
 			Args:              cobra.ExactArgs(1),
+			Example:           "  weir job cancel 12",
+			Annotations:       cli.Properties{Target: cli.NodeFirst}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 				return d.CancelJob(c.Context(), args[0])
 			}, showCancellation),
@@ -55,9 +70,12 @@ func showCancellation(p *output.Printer, j api.Job) {
 func jobStart(r *cli.Remote) *cobra.Command {
 	query := map[string]*string{}
 	c := &cobra.Command{
-		Use:   "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
-		Short: "Start a job and print its ID; OF is a volume, disk, clone or group",
-		Args:  cobra.RangeArgs(1, 2),
+		Use:         "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
+		Short:       "Start a job and print its ID; OF is a volume, disk, clone or group",
+		Args:        cobra.RangeArgs(1, 2),
+		Example:     "  weir job start verify web",
+		Hidden:      true, // each kind of job has its own command
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 			of := ""
 			if len(args) > 1 {
@@ -100,6 +118,11 @@ func jobWait(r *cli.Remote) *cobra.Command {
 		ValidArgsFunction: cli.Complete(cli.RunningJobs),
 		Short:             "Wait for a job, and exit with the code of its result",
 		Args:              cobra.ExactArgs(1),
+		Example:           "  weir job wait 12",
+		Annotations: cli.Properties{
+			Target:         cli.NodeFirst,
+			AfterInterrupt: api.Step("The job continues. To check, run", "weir job show SUBJECT"),
+		}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var j api.Job

@@ -26,6 +26,7 @@ func addReceiverCommand(r *cli.Remote) *cobra.Command {
 			"For a private certificate authority or OAuth, use the configuration file instead.",
 		Example: "  weir alert add --webhook https://chat.example.com/hooks/weir\n" +
 			"  weir alert add --mail-server mail.example.com:587 --user weir --secret-file password.txt --from weir@example.com --to ops@example.com",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (added api.AlertReceiver, err error) {
 			switch {
 			case secretFile == "":

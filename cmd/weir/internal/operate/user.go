@@ -23,18 +23,31 @@ import (
 // UserCommand returns weir user.
 func UserCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "user", Short: "Manage the users who may log in: list, add, passwd, role, delete"}
+	c := &cobra.Command{
+		Use:   "user",
+		Short: "Manage the users who may log in: list, add, passwd, role, delete",
+		Example: "  weir user add alice --role admin\n" +
+			"  weir user list\n" +
+			"  weir user passwd alice",
+	}
 	r.AddFlags(c)
 	c.AddCommand(userList(r), userAdd(r), userPasswd(r), userRole(r),
-		cli.FromCall(r, calls.DeleteUser, nil, nil, &cobra.Command{Use: "delete", Short: "Remove a user; their sessions end"}))
+		cli.FromCall(r, calls.DeleteUser, nil, nil, &cobra.Command{
+			Use:         "delete",
+			Short:       "Remove a user; their sessions end",
+			Example:     "  weir user delete alice",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}))
 	return c
 }
 
 func userList(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the users",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		Short:       "List the users",
+		Args:        cobra.NoArgs,
+		Example:     "  weir user list",
+		Annotations: cli.Properties{Target: cli.EachDaemonInText}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.User, error) {
 			return d.Users(c.Context())
 		}, func(p *output.Printer, list []api.User) {
@@ -53,9 +66,11 @@ func userList(r *cli.Remote) *cobra.Command {
 func userAdd(r *cli.Remote) *cobra.Command {
 	var role string
 	c := &cobra.Command{
-		Use:   "add NAME --role viewer|operator|admin",
-		Short: "Add a user; asks for the password, or reads it from standard input",
-		Args:  cobra.ExactArgs(1),
+		Use:         "add NAME --role viewer|operator|admin",
+		Short:       "Add a user; asks for the password, or reads it from standard input",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir user add alice --role admin",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			password, err := askPassword(c, "password of "+args[0])
 			if err != nil {
@@ -71,9 +86,11 @@ func userAdd(r *cli.Remote) *cobra.Command {
 
 func userPasswd(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "passwd USER",
-		Short: "Replace a user's password; their sessions end",
-		Args:  cobra.ExactArgs(1),
+		Use:         "passwd USER",
+		Short:       "Replace a user's password; their sessions end",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir user passwd alice",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			password, err := askPassword(c, "new password of "+args[0])
 			if err != nil {
@@ -86,9 +103,11 @@ func userPasswd(r *cli.Remote) *cobra.Command {
 
 func userRole(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "role USER viewer|operator|admin",
-		Short: "Change a user's role, with immediate effect",
-		Args:  cobra.ExactArgs(2),
+		Use:         "role USER viewer|operator|admin",
+		Short:       "Change a user's role, with immediate effect",
+		Args:        cobra.ExactArgs(2),
+		Example:     "  weir user role alice operator",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			return d.ChangeUser(c.Context(), args[0], api.UserChange{Role: args[1]})
 		}, showUser),
@@ -136,18 +155,31 @@ func askPassword(c *cobra.Command, what string) (string, error) {
 // TokenCommand returns weir token.
 func TokenCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "token", Short: "Manage API tokens: list, create, revoke"}
+	c := &cobra.Command{
+		Use:   "token",
+		Short: "Manage API tokens: list, create, revoke",
+		Example: "  weir token create prometheus --role viewer --days 365\n" +
+			"  weir token list\n" +
+			"  weir token revoke prometheus",
+	}
 	r.AddFlags(c)
 	c.AddCommand(tokenList(r), tokenCreate(r),
-		cli.FromCall(r, calls.DeleteToken, nil, nil, &cobra.Command{Use: "revoke", Short: "Revoke a token, by ID or name"}))
+		cli.FromCall(r, calls.DeleteToken, nil, nil, &cobra.Command{
+			Use:         "revoke",
+			Short:       "Revoke a token, by ID or name",
+			Example:     "  weir token revoke prometheus",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}))
 	return c
 }
 
 func tokenList(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List the tokens, without their secrets",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		Short:       "List the tokens, without their secrets",
+		Args:        cobra.NoArgs,
+		Example:     "  weir token list",
+		Annotations: cli.Properties{Target: cli.EachDaemonInText}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Token, error) {
 			return d.Tokens(c.Context())
 		}, func(p *output.Printer, list []api.Token) {
@@ -173,9 +205,11 @@ func timeOr(t time.Time, never string) string {
 func tokenCreate(r *cli.Remote) *cobra.Command {
 	var in api.TokenCreate
 	c := &cobra.Command{
-		Use:   "create NAME --role viewer|operator|admin [--days N]",
-		Short: "Create a token and print its secret, which is shown only once",
-		Args:  cobra.ExactArgs(1),
+		Use:         "create NAME --role viewer|operator|admin [--days N]",
+		Short:       "Create a token and print its secret, which is shown only once",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir token create prometheus --role viewer --days 365",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TokenCreated, error) {
 			in.Name = args[0]
 			return d.CreateToken(c.Context(), in)

@@ -19,9 +19,10 @@ func VersionLine() string {
 func VersionCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use:   "version",
-		Short: "Print the version and the commit that it was built from",
-		Args:  cobra.NoArgs,
+		Use:     "version",
+		Short:   "Print the version and the commit that it was built from",
+		Args:    cobra.NoArgs,
+		Example: "  weir version",
 		RunE: func(c *cobra.Command, _ []string) error {
 			v := struct {
 				Version string `json:"version"`

@@ -30,6 +30,7 @@ func joinCommand() *cobra.Command {
 			"With the Debian package, run weir setup source TOKEN instead, which also copies the settings and starts the service.\n" +
 			"The secondary gets the primary's identity and certificate, so it does not join the provider cluster itself.\n" +
 			"If TOKEN is -, it is read from the standard input, which keeps it out of the process list.",
+		Example: "  weir pair join - --data /srv/weir < token.txt",
 		RunE: func(c *cobra.Command, args []string) error {
 			if data = cmp.Or(data, os.Getenv("WEIR_DATA")); data == "" {
 				return fmt.Errorf("%w: give --data, the data directory of the second gateway", exit.ErrUsage)

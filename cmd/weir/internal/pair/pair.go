@@ -24,6 +24,9 @@ func Command() *cobra.Command {
 		Long: "In a pair, the primary serves hosts at a service address, and acknowledges a write when it is on the disks of both\n" +
 			"gateways. If the primary fails, the secondary takes over the address, and hosts reconnect after a pause of a few\n" +
 			"seconds. The provider cluster is the witness that prevents two primaries.",
+		Example: "  weir pair init --address 10.0.0.50/24\n" +
+			"  weir pair join - --data /srv/weir < token.txt\n" +
+			"  weir pair status",
 	}
 	c.AddCommand(initCommand(), joinCommand(), statusCommand(), switchCommand(), verifyCommand(), removeCommand(), forceCommand())
 	return c
@@ -40,6 +43,9 @@ func initCommand() *cobra.Command {
 			"both gateways are attached. Hosts survive a takeover only if they attach their volumes at this address.\n" +
 			"The token admits one gateway within an hour. Its holder gets a copy of all volumes and keys, so keep it secret.\n" +
 			"Run the command again for a new token.",
+		Example: "  weir pair init --address 10.0.0.50/24\n" +
+			"  weir pair init --address 10.0.0.50/24 --link 192.168.7.1",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.PairToken, error) {
 			t, err := client.Do(c.Context(), d, calls.InitPair, in)
 			if err == nil && !r.JSON { // to standard error, so that a script can capture the token
@@ -59,8 +65,10 @@ func initCommand() *cobra.Command {
 func statusCommand() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPair, nil, show, &cobra.Command{
-		Use:   "status",
-		Short: "Show which gateway is the primary, and whether the secondary could take over",
+		Use:         "status",
+		Short:       "Show which gateway is the primary, and whether the secondary could take over",
+		Example:     "  weir pair status",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}))
 }
 
@@ -99,6 +107,8 @@ func verifyCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		Long: "Reads the data directories of both gateways and compares their hashes, while hosts keep writing. It changes nothing.\n" +
 			"The primary also does this once a week. The exit code is 6 if the copies differ.",
+		Example:     "  weir pair verify",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}
 
 	compare := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ api.PairVerification, err error) {
@@ -139,6 +149,9 @@ func removeCommand() *cobra.Command {
 		Short: "Remove the secondary, and continue as a single gateway",
 		Long: "Run it on the primary. The secondary need not be reachable, and never takes over afterwards. Hosts are not interrupted.\n" +
 			"To add another secondary, run weir pair init again.",
+		Example: "  weir pair remove\n" +
+			"  weir pair remove --release-address",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	})
 
 	c.Flags().BoolVar(&in.Body.ReleaseAddress, "release-address", false, "also give up the service address; refused while hosts are connected to it")
@@ -160,6 +173,8 @@ func forceCommand() *cobra.Command {
 			"too, or because this copy is outdated. If the copy was in sync, nothing is lost. Otherwise everything that the other\n" +
 			"gateway has written alone is lost; weir pair status says which case applies.\n" +
 			"First power off the other gateway. If it is still running, both acknowledge writes, and the volumes diverge.",
+		Example:     "  weir pair force --partner-is-off",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}
 
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Pair, error) {

@@ -24,6 +24,8 @@ func switchCommand() *cobra.Command {
 		Long: "Run it on the primary. Hosts pause briefly and reconnect, and no write is lost. The command returns when the\n" +
 			"gateways have exchanged their roles and are in sync again. It is refused while they are not in sync, while a job is\n" +
 			"running, and if the secondary could not start or runs an older release.",
+		Example:     "  weir pair switch",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Pair, error) {
 			before, err := client.Do(c.Context(), d, calls.SwitchPair, calls.None{})
 			if err != nil {

@@ -32,6 +32,8 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 		Long: "Serves a recovery point as VOLUME@NAME immediately, without copying it. The point is kept until you run weir clone\n" +
 			"delete. With --writable, writes are stored in the clone, and the point does not change. With --all-volumes, all volumes\n" +
 			"of the group are served from the same point.\n\n" + lookup.PointHelp + "\n\n" + uuidWarning,
+		Example:     "  weir snapshot serve web@noon --writable --name drill",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
 			at, err := lookup.Read(c, d, args[0])
 			if err != nil {
@@ -67,23 +69,38 @@ func CloneCommand() *cobra.Command {
 		Use:   "clone",
 		Short: "Manage clones, which serve recovery points as disks: list, fill, delete",
 		Long:  "A clone is a recovery point that is served as a read-only or writable disk. Create one with weir snapshot serve.",
+		Example: "  weir clone list\n" +
+			"  weir clone fill drill\n" +
+			"  weir clone delete drill",
 	}
 
 	r.AddFlags(c)
 	var in calls.DeleteCloneIn
-	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving a clone, and discard what was written to it"})
+	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{
+		Use:         "delete",
+		Short:       "Stop serving a clone, and discard what was written to it",
+		Example:     "  weir clone delete drill",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+	})
 	del.Flags().BoolVar(&in.Force, "force", false, "delete the clone even if a host is attached, or if it is incomplete or damaged")
 
 	c.AddCommand(
 		&cobra.Command{
-			Use:   "list",
-			Short: "List the clones, with the amount of data that each stores",
-			Args:  cobra.NoArgs,
+			Use:         "list",
+			Short:       "List the clones, with the amount of data that each stores",
+			Args:        cobra.NoArgs,
+			Example:     "  weir clone list",
+			Annotations: cli.Properties{Target: cli.EachDaemon}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
 				return d.Clones(c.Context())
 			}, showClones),
 		},
-		cli.FromCall(r, calls.FillClone, nil, func(p *output.Printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{Use: "fill", Short: "Copy the point's data into a clone while it is in use, so that it becomes a plain disk"}),
+		cli.FromCall(r, calls.FillClone, nil, func(p *output.Printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{
+			Use:         "fill",
+			Short:       "Copy the point's data into a clone while it is in use, so that it becomes a plain disk",
+			Example:     "  weir clone fill drill",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}),
 		del,
 	)
 
@@ -148,23 +165,29 @@ func PinCommand() *cobra.Command {
 		Short: "Manage pins, which keep points from being deleted: list, release",
 		Long: "A clone pins its recovery point, even while its directory is not mounted. So does a job that reads a point. If a clone's\n" +
 			"directory is lost, release its pin with weir pin release.",
+		Example: "  weir pin list\n" +
+			"  weir pin release ID",
 	}
 
 	r.AddFlags(c)
 
 	c.AddCommand(
 		&cobra.Command{
-			Use:   "list",
-			Short: "List the pins and their owners",
-			Args:  cobra.NoArgs,
+			Use:         "list",
+			Short:       "List the pins and their owners",
+			Args:        cobra.NoArgs,
+			Example:     "  weir pin list",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Pin, error) {
 				return d.Pins(c.Context())
 			}, showPins),
 		},
 		&cobra.Command{
-			Use:   "release PIN...",
-			Short: "Release pins; retention may delete their points",
-			Args:  cobra.MinimumNArgs(1),
+			Use:         "release PIN...",
+			Short:       "Release pins; retention may delete their points",
+			Args:        cobra.MinimumNArgs(1),
+			Example:     "  weir pin release ID",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.Do(func(d *client.Client) error {
 					for _, id := range args {

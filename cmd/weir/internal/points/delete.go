@@ -24,6 +24,8 @@ func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {
 		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. The command names the others, and at a\n" +
 			"terminal it asks first. It refuses a point that does not contain VOLUME.\n\n" +
 			"If a part of the journal begins at the point, that part is removed too. The command says so, and at a terminal it asks first.",
+		Example:     "  weir snapshot delete web@noon",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error { return deleteSnapshot(c, d, args[0], yes) })
 		},

@@ -22,7 +22,9 @@ func diffCommand(r *cli.Remote) *cobra.Command {
 		Short: "List the files that were created, changed, renamed or deleted between two points",
 		Long: "Compares a volume at two recovery points, or at one point and now, and lists the changed files on ext4, XFS and NTFS. On\n" +
 			"NTFS, changes that are only in the file system's own log are not seen.\n\n" + lookup.PointHelp,
-		Args: cobra.ExactArgs(2),
+		Args:        cobra.ExactArgs(2),
+		Example:     "  weir snapshot diff web@noon web   # what has changed since noon",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.SnapshotDiff, error) {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()

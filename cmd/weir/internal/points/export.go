@@ -29,6 +29,8 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 			"leaves no file. The point cannot be deleted during the export.\n\n" +
 			"With --job, the daemon writes the image on its own computer, and FILE must be an absolute path there. The command then\n" +
 			"prints the job's ID, for weir job wait, show and cancel.\n\n" + lookup.PointHelp,
+		Example:     "  weir snapshot export web@noon web.qcow2 --format qcow2",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			d, err := r.Connect()
 			if err != nil {

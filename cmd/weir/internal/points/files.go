@@ -23,7 +23,9 @@ func listFilesCommand(r *cli.Remote) *cobra.Command {
 			"does not list appears under its location, as in \"partition 2:/etc\". If the volume holds several systems, all of them\n" +
 			"appear in that way, and logical volumes are listed as files. A byte that is not UTF-8 is shown as \\xNN, and is\n" +
 			"accepted in that form.\n\n" + lookup.PointHelp,
-		Args: cobra.RangeArgs(1, 2),
+		Args:        cobra.RangeArgs(1, 2),
+		Example:     "  weir snapshot ls web@noon /etc",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.PointFiles, error) {
 			at, err := lookup.Read(c, d, args[0])
 			if err != nil {

@@ -24,8 +24,9 @@ func findFileCommand(r *cli.Remote) *cobra.Command {
 			"last deletion, truncation or change, and prints the command that gets that version. A change that was undone between two\n" +
 			"stored points is not seen. Ctrl-C cancels the search.\n\n" +
 			"PATH is as in weir snapshot ls. The name of a protected machine stands for its boot disk, with the disks that it mounts.",
-		Example: "  weir snapshot find web /etc/nginx/nginx.conf",
-		Args:    cobra.ExactArgs(2),
+		Example:     "  weir snapshot find web /etc/nginx/nginx.conf",
+		Args:        cobra.ExactArgs(2),
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.FileSearch, error) {
 			bar := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer bar.Close()

@@ -52,7 +52,8 @@ func getFileCommand(r *cli.Remote) *cobra.Command {
 			"point to get them.\n\n" + lookup.PointHelp,
 		Example: "  weir snapshot get web@monday /etc/nginx --preserve\n  weir snapshot get web@14:00 /etc/motd --out -\n" +
 			"  weir snapshot get web@monday /var/www --tar --out www.tar\n  weir snapshot get store@monday san/vm-101-disk-0 --out vm-101.raw",
-		Args: cobra.ExactArgs(2),
+		Args:        cobra.ExactArgs(2),
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error { return g.run(c, d, args) })
 		},

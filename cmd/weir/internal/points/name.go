@@ -24,7 +24,8 @@ func nameSnapshotCommand(r *cli.Remote) *cobra.Command {
 		Args:    cobra.ExactArgs(2),
 		Long: "The point becomes a snapshot, which retention does not delete. It does not expire unless you give --expire, even if it\n" +
 			"had an expiry before. To change only the expiry, give the same name again.\n\n" + lookup.PointHelp,
-		Example: "  weir snapshot name web@14:00 last-good\n  weir snapshot rename web@monday before-upgrade --expire 30d",
+		Example:     "  weir snapshot name web@14:00 last-good\n  weir snapshot rename web@monday before-upgrade --expire 30d",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
 			if args[1] == "" { // probably an unset variable in a script; the API would remove the name
 				return api.Snapshot{}, fmt.Errorf("%w: the name is empty", exit.ErrUsage)

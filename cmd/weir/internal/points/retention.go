@@ -27,6 +27,8 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 			"A recovery point stays if any part of the rule keeps it. Snapshots, locked and served points, the newest point, and points\n" +
 			"that a standby disk holds always stay. Hours, days, weeks (from Monday), months and years are in UTC.\n\n" +
 			"The points that contain a deleted volume expire after the longest period of the rule, at the earliest a week after the deletion.",
+		Example:     "  weir snapshot retention web --keep-hourly 24 --keep-daily 30 --dry-run",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.RetentionPlan, error) {
 			group, err := lookup.GroupByVolume(c, d, args)
 			if err != nil {

@@ -25,12 +25,16 @@ func scheduleCommand(r *cli.Remote) *cobra.Command {
 		Short: "Create snapshots at regular times: set, list, delete",
 		Long: "The gateway creates a snapshot of the group at each scheduled time, and deletes it when it expires. The newest snapshot of a\n" +
 			"schedule stays until there is a newer one. After downtime, the gateway creates one snapshot for all the times that it missed.",
+		Example: "  weir snapshot schedule list\n" +
+			"  weir snapshot schedule delete nightly",
 	}
 
 	del := &cobra.Command{
-		Use:   "delete NAME",
-		Short: "Delete a schedule; its snapshots stay until they expire",
-		Args:  cobra.ExactArgs(1),
+		Use:         "delete NAME",
+		Short:       "Delete a schedule; its snapshots stay until they expire",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir snapshot schedule delete nightly",
+		Annotations: cli.Properties{Target: cli.TheGateway, Destructive: true}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
 			group, err := lookup.Group(c, d, nil)
 			if err != nil {
@@ -43,10 +47,12 @@ func scheduleCommand(r *cli.Remote) *cobra.Command {
 	del.Flags().String("group", "", scheduleGroupHelp)
 	c.AddCommand(setScheduleCommand(r), del,
 		&cobra.Command{
-			Use:   "list [GROUP]",
-			Short: "List schedules, with their next snapshot and their latest failure",
-			Args:  cobra.MaximumNArgs(1),
-			RunE:  cli.Call(r, listSchedules, showSchedules),
+			Use:         "list [GROUP]",
+			Short:       "List schedules, with their next snapshot and their latest failure",
+			Args:        cobra.MaximumNArgs(1),
+			Example:     "  weir snapshot schedule list",
+			Annotations: cli.Properties{Target: cli.EachGateway}.Annotations(),
+			RunE:        cli.Call(r, listSchedules, showSchedules),
 		})
 
 	return c
@@ -64,6 +70,7 @@ func setScheduleCommand(r *cli.Remote) *cobra.Command {
 		Long:  "The snapshots are called NAME-DATE-TIME, in UTC. The flags replace the whole schedule. Existing snapshots keep their expiry.",
 		Example: "  weir snapshot schedule set nightly --at 02:00 --expire 14d --consistent\n  weir snapshot schedule set hourly --every 1h --expire 2d --group shop\n" +
 			"  weir snapshot schedule set weekly --on sun --at 03:00 --expire 90d",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Schedule, error) {
 			if every < time.Minute || args[0] == "" {
 				return api.Schedule{}, fmt.Errorf("%w: a schedule needs a name, and an interval of at least a minute", exit.ErrUsage)

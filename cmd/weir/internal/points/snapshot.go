@@ -27,6 +27,9 @@ func SnapshotCommand() *cobra.Command {
 			"the NBD export or iSCSI target VOLUME@NAME. For an unnamed point, use its number from the column END: VOLUME@END.\n\n" +
 			"If several gateways have a volume with the same name, write GATEWAY/VOLUME. For a point of a group that the volume has\n" +
 			"left, write GROUP/VOLUME.",
+		Example: "  weir snapshot list web\n" +
+			"  weir snapshot get web@noon /etc/fstab --out fstab.noon\n" +
+			"  weir snapshot serve web@noon --writable --name drill",
 	}
 
 	r.AddFlags(c)
@@ -54,6 +57,11 @@ func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "With --consistent, the gateway runs DATA/hooks/freeze before it takes the snapshot and DATA/hooks/thaw afterwards. These\n" +
 			"programs pause and resume the applications that write to the volumes.",
+		Annotations: cli.Properties{
+			Target: cli.TheGateway,
+			AfterInterrupt: api.Step("The snapshot may still be created. With --consistent, the gateway runs the thaw hook in any case. To check, run",
+				"weir snapshot list SUBJECT"),
+		}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
 			at, err := lookup.Point(c.Context(), d, args[0])
 			if err != nil {
@@ -134,10 +142,12 @@ type listFlags struct {
 func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 	l := &listFlags{}
 	c := &cobra.Command{
-		Use:   "list [VOLUME]",
-		Short: "List points, newest first",
-		Args:  cobra.MaximumNArgs(1),
-		RunE:  cli.Call(r, l.run, showSnapshots),
+		Use:         "list [VOLUME]",
+		Short:       "List points, newest first",
+		Args:        cobra.MaximumNArgs(1),
+		Example:     "  weir snapshot list web",
+		Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
+		RunE:        cli.Call(r, l.run, showSnapshots),
 		Long: "With VOLUME, lists only the points that contain a volume with this name. Without --limit, the list of a group ends at about\n" +
 			"250,000 points times volumes. The standard error then says how to continue.",
 	}

@@ -27,6 +27,8 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 			"retention has locked them. It changes neither the retention rule nor the points of other machines.\n" +
 			"Of the journal, only the parts stay that begin at a remaining point.\n\n" +
 			"Snapshots, the newest readable point, points in use, and those that weir group lock has locked stay. Days are in UTC.",
+		Example:     "  weir snapshot thin db --days 3",
+		Annotations: cli.Properties{Target: cli.TheNode, DeletesGroupData: true}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Thinned, error) {
 			if !yes && !in.DryRun {
 				preview, err := d.ThinPoints(c.Context(), args[0], api.ThinRequest{Days: in.Days, DryRun: true})

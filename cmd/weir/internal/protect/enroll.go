@@ -21,7 +21,8 @@ func enrollCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "The command contains a token that permits only copying the disks of machine NAME, and the fingerprint by which the server\n" +
 			"recognizes this gateway. Enrolling a machine again revokes its earlier token.",
-		Example: "  weir protect enroll db\n  weir protect enroll db --gateway 192.0.2.10:8480 --standby /srv/standby",
+		Example:     "  weir protect enroll db\n  weir protect enroll db --gateway 192.0.2.10:8480 --standby /srv/standby",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Enrollment, error) {
 			if err := settings.Check(); err != nil {
 				return api.Enrollment{}, err

@@ -38,10 +38,11 @@ func Command() *cobra.Command {
 
 func listCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
-		Short:   "List the protected machines, with their newest recovery points",
-		Args:    cobra.NoArgs,
-		Example: "  weir protect list",
+		Use:         "list",
+		Short:       "List the protected machines, with their newest recovery points",
+		Args:        cobra.NoArgs,
+		Example:     "  weir protect list",
+		Annotations: cli.Properties{Target: cli.EachGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Protection, error) {
 			list, err := client.Do(c.Context(), d, calls.ListProtections, calls.None{})
 			return list.Items, err
@@ -62,6 +63,7 @@ func showCommand(r *cli.Remote) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		Example:           "  weir protect show web --watch",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		Annotations:       cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
 			return client.Do(c.Context(), d, calls.GetProtection, calls.OfMachine{Machine: lookup.Machine(c.Context(), d, args[0])})
 		}, render.Protection),
@@ -91,6 +93,7 @@ func standbyCommand(r *cli.Remote) *cobra.Command {
 			"A volume that already has a standby disk keeps it.",
 		Example:           "  weir protect standby web /srv/standby",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames, cli.FileNames),
+		Annotations:       cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			return client.Do(c.Context(), d, calls.SetProtectionStandby,
 				calls.SetProtectionStandbyIn{OfMachine: machine, Body: api.ProtectionStandby{Directory: c.Flags().Arg(1), Node: node}})
@@ -113,6 +116,7 @@ func pauseCommand(r *cli.Remote) *cobra.Command {
 			"during the pause. The rounds then resume by themselves.",
 		Example:           "  weir protect pause web --for 1h",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		Annotations:       cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			if length <= 0 {
 				return api.Protection{}, fmt.Errorf("%w: --for must be longer than 0", exit.ErrUsage)
@@ -140,6 +144,7 @@ func resumeCommand(r *cli.Remote) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		Example:           "  weir protect resume web",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		Annotations:       cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			return client.Do(c.Context(), d, calls.PauseProtection, calls.PauseProtectionIn{OfMachine: machine})
 		}, func(p *output.Printer, m api.Protection) { p.Line("The rounds of machine %s resume.", m.Machine) }),
@@ -155,6 +160,7 @@ func stopCommand(r *cli.Remote) *cobra.Command {
 			"To remove a machine for good, use weir machine retire instead.",
 		Example:           "  weir protect stop web",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		Annotations:       cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			return client.Do(c.Context(), d, calls.StopProtection, machine)
 		}, func(p *output.Printer, m api.Protection) {

@@ -38,7 +38,8 @@ func vmCommand() *cobra.Command {
 		Long: "The gateway copies the VM's disks, and then sends what has changed at every interval. The VM keeps running on its own\n" +
 			"disks. Protection continues across restarts of the gateway and of the VM, until weir protect stop.\n\n" +
 			"To change the settings, run the command again with all the flags that you want. All paths are on the gateway's host.",
-		Example: "  weir protect vm web\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
+		Example:     "  weir protect vm web\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
+		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -19,6 +19,15 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 		Use:   "cutover [GROUP]",
 		Short: "Fence the group at the source, and release its disks to the destination",
 		Args:  cobra.MaximumNArgs(1),
+		Example: "  weir migrate cutover shop\n" +
+			"  weir migrate cutover --plan shop",
+		Annotations: cli.Properties{
+			Target: cli.TheGateway,
+			AfterInterrupt: api.Step("A cutover that had not fenced the source is rolled back. Otherwise the gateway finishes it. To see which, run",
+				"weir migrate status SUBJECT"),
+			AfterPlanInterrupt: "A planned move that a node has started continues. A gateway finishes its move once a group " +
+				"is fenced, and otherwise rolls it back. To follow or finish the move, repeat the command.",
+		}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Migration, error) {
 			group, err := lookup.Group(c, d, args)
 			if err != nil {

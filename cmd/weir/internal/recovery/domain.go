@@ -52,6 +52,9 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 			"Interfaces connect to libvirt's network default, or to vmbr0 on Proxmox VE, unless --bridge or --network says otherwise.\n" +
 			"A clone has the addresses and credentials of the original, so its interfaces stay disconnected without these flags.\n\n" +
 			"With --overlay, the commands that create the qcow2 files go to the standard error. Run them first, on that node.",
+		Example: "  weir migrate domain shop --name shop --memory 8G --cpus 4 > shop.xml\n" +
+			"  weir migrate domain --clone drill --qemu",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
 				to, err := o.find(c, d, args)

@@ -27,6 +27,8 @@ func draftCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Prints a plan file that starts all present and future machines in one step. Data volumes and datastores are served first.\n" +
 			"Edit it and pass it to weir recovery set, or store it at once with --set.",
+		Example:     "  weir recovery new shop --gateway gw1 > shop.yaml",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {

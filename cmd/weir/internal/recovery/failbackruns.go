@@ -42,6 +42,15 @@ func FailbackCommand() *cobra.Command {
 			"GATEWAY returns all attached volumes of that home gateway. MACHINE may also be a volume, a group or a plan. Attached volumes\n" +
 			"return as soon as their hosts have detached at both sites. The authorization lists the hosts that never logged out at home,\n" +
 			"and confirms that they have removed their old attachments.",
+		Example: "  weir failback --plan shop\n" +
+			"  weir failback --plan shop --status\n" +
+			"  weir failback web --to gw3\n" +
+			"  weir failback datastore --lost",
+		Annotations: cli.Properties{
+			Target: cli.EachCluster,
+			AfterInterrupt: api.Step("A failback that has started continues, and so does one that you have authorized. To check, run",
+				"weir failback SUBJECT --status"),
+		}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				b.in.Machine = args[0]

@@ -83,6 +83,11 @@ func FailoverCommand() *cobra.Command {
 			"If the command is interrupted, run it again. Without arguments, it lists the groups and what each would lose.",
 		Example: "  weir failover --plan shop --host gw1 --dry-run\n  weir failover --plan shop\n  weir failover datastore --serve\n" +
 			"  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1/mail gw1/shop\n  weir failover gw1/mail --at 14:00",
+		Annotations: cli.Properties{
+			Target: cli.TheNode,
+			AfterInterrupt: api.Step("The node finishes a failover that had fenced a group, and that of a plan. Otherwise nothing was failed over. To check, run",
+				"weir failover"),
+		}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
 				return err

@@ -28,10 +28,11 @@ func MachineCommand() *cobra.Command {
 	list, show := &cli.Remote{}, &cli.Remote{}
 	c.AddCommand(
 		cli.WithRemoteFlags(list, &cobra.Command{
-			Use:     "list",
-			Short:   "List the machines, and the VMs that are not protected",
-			Args:    cobra.NoArgs,
-			Example: "  weir machine list",
+			Use:         "list",
+			Short:       "List the machines, and the VMs that are not protected",
+			Args:        cobra.NoArgs,
+			Example:     "  weir machine list",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 			RunE: cli.Call(list, func(c *cobra.Command, d *client.Client, _ []string) (api.MachineList, error) {
 				return client.Do(c.Context(), d, calls.ListMachines, calls.None{})
 			}, showMachineList),
@@ -42,6 +43,7 @@ func MachineCommand() *cobra.Command {
 			Args:              cobra.ExactArgs(1),
 			Example:           "  weir machine show web",
 			ValidArgsFunction: cli.Complete(cli.RecordedMachines),
+			Annotations:       cli.Properties{Target: cli.NodeFirst}.Annotations(),
 			RunE: cli.Call(show, func(c *cobra.Command, d *client.Client, args []string) (api.MachineStatus, error) {
 				return client.Do(c.Context(), d, calls.GetMachineStatus, calls.OfMachine{Machine: args[0]})
 			}, showMachineStatus),

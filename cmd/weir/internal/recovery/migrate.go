@@ -36,6 +36,9 @@ func MigrateCommand() *cobra.Command {
 			"The hooks quiesce, resume and start are programs in DATA/hooks on the gateway, or in DATA/hooks/groups/GROUP for groups\n" +
 			"other than main. If a cutover fails or is interrupted before the source is fenced, it is rolled back and the source\n" +
 			"keeps running. After that point, repeat the command to finish it. Repeating a finished cutover prints its result.",
+		Example: "  weir migrate start shop --wait\n" +
+			"  weir migrate status shop\n" +
+			"  weir migrate cutover shop",
 	}
 
 	r.AddFlags(c)
@@ -43,9 +46,22 @@ func MigrateCommand() *cobra.Command {
 
 	c.AddCommand(
 		startMigrationCommand(r),
-		cli.FromCall(r, calls.GetMigration, nil, showMigration, &cobra.Command{Use: "status", Short: "Show the state of the migration"}),
-		cli.FromCall(r, calls.AbortMigration, nil, showMigration, &cobra.Command{Use: "abort"}),
-		cli.FromCall(r, calls.CloseMigration, nil, showMigration, &cobra.Command{Use: "close"}),
+		cli.FromCall(r, calls.GetMigration, nil, showMigration, &cobra.Command{
+			Use:         "status",
+			Short:       "Show the state of the migration",
+			Example:     "  weir migrate status shop",
+			Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
+		}),
+		cli.FromCall(r, calls.AbortMigration, nil, showMigration, &cobra.Command{
+			Use:         "abort",
+			Example:     "  weir migrate abort shop",
+			Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
+		}),
+		cli.FromCall(r, calls.CloseMigration, nil, showMigration, &cobra.Command{
+			Use:         "close",
+			Example:     "  weir migrate close shop",
+			Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
+		}),
 		withPlanCutover(r, cutoverCommand(r)),
 		domainCommand(r),
 	)
@@ -58,9 +74,16 @@ func startMigrationCommand(r *cli.Remote) *cobra.Command {
 	var places []string
 	var wait bool
 	c := &cobra.Command{
-		Use:   "start [GROUP]",
-		Short: "Check both sites, and start a migration",
-		Args:  cobra.MaximumNArgs(1),
+		Use:     "start [GROUP]",
+		Short:   "Check both sites, and start a migration",
+		Args:    cobra.MaximumNArgs(1),
+		Example: "  weir migrate start shop --wait",
+		Annotations: cli.Properties{
+			Target: cli.TheGateway,
+			AfterInterrupt: api.Steps(
+				api.Step("A migration that has started continues. To check, run", "weir migrate status SUBJECT"),
+				api.Step("To cancel it, run", "weir migrate abort SUBJECT")),
+		}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (m api.Migration, err error) {
 			if in.Places, err = cli.ParsePlaces(places); err != nil {
 				return m, err

@@ -28,23 +28,41 @@ func PlansCommand() *cobra.Command {
 		Short: "Recovery plans, which start an application's machines in order: new, set, list, report",
 		Long: "A recovery plan lists machines in steps, with the checks that show that each works. Run these commands on a provider node.\n" +
 			"One plan serves weir drill, weir migrate cutover --plan and weir failover --plan.",
+		Example: "  weir recovery new shop --gateway gw1 > shop.yaml\n" +
+			"  weir recovery set shop.yaml\n" +
+			"  weir recovery list",
 	}
 
 	r.AddFlags(c)
 
 	var deletion calls.DeletePlanIn
-	remove := cli.FromCall(r, calls.DeletePlan, &deletion, nil, &cobra.Command{Use: "delete", Short: "Delete a plan and its reports"})
+	remove := cli.FromCall(r, calls.DeletePlan, &deletion, nil, &cobra.Command{
+		Use:         "delete",
+		Short:       "Delete a plan and its reports",
+		Example:     "  weir recovery delete shop",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
+	})
 	remove.Flags().BoolVar(&deletion.Force, "force", false, "although a run has not finished; its machines and clones are left behind")
 
 	var stopping calls.StopRunIn
 	stop := cli.FromCall(r, calls.StopRun, &stopping, func(p *output.Printer, run api.Run) {
 		p.Line("%s %s of plan %s has ended; its result is %s", run.Kind, run.ID, run.Plan, run.Text())
-	}, &cobra.Command{Use: "stop", Short: "End a plan's drill, and remove its machines"})
+	}, &cobra.Command{
+		Use:         "stop",
+		Short:       "End a plan's drill, and remove its machines",
+		Example:     "  weir recovery stop shop",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
+	})
 
 	stop.Flags().BoolVar(&stopping.Force, "force", false, "also end a failover or move; the machines that it has started keep running")
 
 	c.AddCommand(draftCommand(r), setPlanCommand(r),
-		cli.FromCall(r, calls.ListPlans, nil, showPlans, &cobra.Command{Use: "list", Short: "List the plans with their readiness, possible loss and last drill"}),
+		cli.FromCall(r, calls.ListPlans, nil, showPlans, &cobra.Command{
+			Use:         "list",
+			Short:       "List the plans with their readiness, possible loss and last drill",
+			Example:     "  weir recovery list",
+			Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
+		}),
 		showPlanCommand(r), checkPlanCommand(r), reportCommand(r), stop, remove)
 
 	return c
@@ -64,6 +82,8 @@ func setPlanCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "FILE is YAML, or - for the standard input. A bad plan is refused, and the earlier one stays in force. A valid plan is stored\n" +
 			"even if it is not ready. The node on which you run this checks the plan every hour, and runs its scheduled drills.",
+		Example:     "  weir recovery set shop.yaml",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.PlanStatus, error) {
 			source, err := readPlan(c, args[0])
 			if err != nil {
@@ -99,9 +119,11 @@ func readPlan(c *cobra.Command, path string) ([]byte, error) {
 
 func checkPlanCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "check PLAN",
-		Short: "Check a plan's readiness now; exit with 9 if it is not ready",
-		Args:  cobra.ExactArgs(1),
+		Use:         "check PLAN",
+		Short:       "Check a plan's readiness now; exit with 9 if it is not ready",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir recovery check shop",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
 				s, err := client.Do(c.Context(), d, calls.CheckPlan, calls.OfPlan{Plan: args[0]})
@@ -167,9 +189,11 @@ type planWithRuns struct {
 func showPlanCommand(r *cli.Remote) *cobra.Command {
 	var asFile bool
 	c := &cobra.Command{
-		Use:   "show PLAN",
-		Short: "Show a plan's readiness, machines and runs",
-		Args:  cobra.ExactArgs(1),
+		Use:         "show PLAN",
+		Short:       "Show a plan's readiness, machines and runs",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir recovery show shop",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (out planWithRuns, err error) {
 			if out.PlanStatus, err = client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: args[0]}); err != nil {
 				return out, err

@@ -36,6 +36,11 @@ func retireCommand() *cobra.Command {
 			"and its own disks are not changed.",
 		Example:           "  weir machine retire web\n  weir machine retire web --keep 90 --yes\n  weir machine retire web --cancel",
 		ValidArgsFunction: cli.Complete(cli.RecordedMachines),
+		Annotations: cli.Properties{
+			Target: cli.TheNode,
+			AfterInterrupt: api.Step("A retirement that the node has recorded continues. Otherwise nothing was changed. To see which, run",
+				"weir machine list"),
+		}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if r.cancel {
 				return cli.Call(&r.remote, r.undo, showCanceledRetirement)(c, args)

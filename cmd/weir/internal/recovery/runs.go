@@ -37,6 +37,13 @@ func DrillCommand() *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a provider node. The source, replication and the standby disks are not affected. The command prints the report,\n" +
 			"and exits with 1 if the drill failed. If it is interrupted, the drill continues, and the same command follows it again.",
+		Example: "  weir drill shop\n" +
+			"  weir drill shop --at 14:00 --keep 2h",
+		Annotations: cli.Properties{
+			Target: cli.TheNode,
+			AfterInterrupt: api.Step("A drill that has started continues. To follow it, repeat the command; to end it, run",
+				"weir recovery stop SUBJECT"),
+		}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
 				in.Plan = args[0]
@@ -161,6 +168,9 @@ func reportCommand(r *cli.Remote) *cobra.Command {
 		Use:   "report PLAN [RUN]",
 		Short: "Show the report of a plan's newest run, or of another one",
 		Args:  cobra.RangeArgs(1, 2),
+		Example: "  weir recovery report shop\n" +
+			"  weir recovery report shop --html > report.html",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if html && r.JSON {
 				return fmt.Errorf("%w: give either --html or --json", exit.ErrUsage)

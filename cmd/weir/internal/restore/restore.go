@@ -55,6 +55,11 @@ func Command() *cobra.Command {
 		Example: "  weir restore web --at \"yesterday 18:00\" --stop\n  weir restore web --at before-upgrade --as web-old\n" +
 			"  weir restore db --at latest --disk sda=/dev/sda\n  weir restore datastore --at 14:00",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+		Annotations: cli.Properties{
+			Target: cli.SourceFirst,
+			AfterInterrupt: api.Step("A restore that had started to write finishes in the background. Otherwise nothing was restored. To see which, run",
+				"weir events"),
+		}.Annotations(),
 	}
 
 	c.RunE = r.orVolumes(cli.Call(&r.remote, r.run, r.show))

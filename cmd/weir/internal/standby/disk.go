@@ -21,7 +21,13 @@ import (
 // DiskCommand returns weir disk.
 func DiskCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "disk", Short: "Manage standby disks"}
+	c := &cobra.Command{
+		Use:   "disk",
+		Short: "Manage standby disks",
+		Example: "  weir disk add web raw /srv/standby/web.img\n" +
+			"  weir disk list\n" +
+			"  weir disk verify /srv/standby/web.img",
+	}
 	r.AddFlags(c)
 
 	var in api.DiskAdd
@@ -29,6 +35,9 @@ func DiskCommand() *cobra.Command {
 		Use:   "add VOLUME KIND PLACE",
 		Short: "Add a standby disk for a volume; KIND is raw, block or nbd",
 		Args:  cobra.ExactArgs(3),
+		Example: "  weir disk add web raw /srv/standby/web.img\n" +
+			"  weir disk add db block /dev/vg0/db --node p2 --policy overwrite",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Disk, error) {
 			volume, err := lookup.VolumeID(c.Context(), d, args[0])
 			if err != nil {
@@ -44,20 +53,29 @@ func DiskCommand() *cobra.Command {
 
 	c.AddCommand(add,
 		&cobra.Command{
-			Use:   "list",
-			Short: "List the standby disks",
-			Args:  cobra.NoArgs,
+			Use:         "list",
+			Short:       "List the standby disks",
+			Args:        cobra.NoArgs,
+			Example:     "  weir disk list",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
 				return d.Disks(c.Context())
 			}, render.Disks),
 		},
 		acceptDiskPath(r, &cobra.Command{
-			Use:   "verify DISK",
-			Short: "Read a standby disk and compare it with its recovery point",
-			Args:  cobra.ExactArgs(1),
-			RunE:  func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) },
+			Use:         "verify DISK",
+			Short:       "Read a standby disk and compare it with its recovery point",
+			Args:        cobra.ExactArgs(1),
+			Example:     "  weir disk verify /srv/standby/web.img",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+			RunE:        func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) },
 		}),
-		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Rewrite the blocks that differ from the recovery point, and save their old content"})),
+		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{
+			Use:         "repair",
+			Short:       "Rewrite the blocks that differ from the recovery point, and save their old content",
+			Example:     "  weir disk repair /srv/standby/web.img",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		})),
 		acceptDiskPath(r, detachDiskCommand(r)),
 		conflictCommand(r),
 	)
@@ -87,7 +105,12 @@ func acceptDiskPath(r *cli.Remote, c *cobra.Command) *cobra.Command {
 
 func detachDiskCommand(r *cli.Remote) *cobra.Command {
 	var in calls.DetachDiskIn
-	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop updating a standby disk, which keeps its current recovery point"})
+	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{
+		Use:         "detach",
+		Short:       "Stop updating a standby disk, which keeps its current recovery point",
+		Example:     "  weir disk detach /srv/standby/web.img",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+	})
 	c.Flags().BoolVar(&in.Force, "force", false, "detach the disk even if another program may have changed it")
 
 	detach := c.RunE
@@ -181,6 +204,8 @@ func conflictCommand(r *cli.Remote) *cobra.Command {
 		Use:   "conflict",
 		Short: "Show and resolve changes that another program made to a standby disk",
 		Long:  "Weir stops updating a standby disk that another program has changed, until you decide which content to keep.",
+		Example: "  weir disk conflict show\n" +
+			"  weir disk conflict resolve /srv/standby/web.img --keep ours",
 	}
 
 	var keep string
@@ -190,16 +215,20 @@ func conflictCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "With --keep ours, Weir reads the whole disk, saves the changed blocks beside its state file, rewrites them from the\n" +
 			"recovery point, and resumes updating the disk. With --keep theirs, the disk stays as it is and is detached.",
-		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
+		Example:     "  weir disk conflict resolve /srv/standby/web.img --keep ours",
+		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		RunE:        func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
 	}
 
 	resolve.Flags().StringVar(&keep, "keep", "", "ours: the recovery point; theirs: the disk's current content")
 
 	c.AddCommand(
 		acceptDiskPath(r, &cobra.Command{
-			Use:   "show [DISK]",
-			Short: "List the standby disks in conflict, with the changed ranges",
-			Args:  cobra.MaximumNArgs(1),
+			Use:         "show [DISK]",
+			Short:       "List the standby disks in conflict, with the changed ranges",
+			Args:        cobra.MaximumNArgs(1),
+			Example:     "  weir disk conflict show",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
 				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
 			}, showConflicts),

@@ -21,12 +21,24 @@ func SeedCommand() *cobra.Command {
 		Short: "Use carried disk images instead of the link: add, list, delete",
 		Long: "A seed is an outdated image of a machine's disk. With a seed at a provider node, the first copy sends only the differences.\n" +
 			"With a seed at a gateway, the restore or failback of a VM fetches only the differences.",
+		Example: "  weir seed add /mnt/usb/web.qcow2 /mnt/usb/db.vmdk\n" +
+			"  weir seed list\n" +
+			"  weir seed delete 1",
 	}
 
 	r.AddFlags(c)
 	c.AddCommand(addSeeds(r),
-		cli.FromCall(r, calls.ListSeeds, nil, showSeeds, &cobra.Command{Use: "list", Short: "List the seeds, and how much of each was used"}),
-		cli.FromCall(r, calls.DeleteSeed, nil, nil, &cobra.Command{Use: "delete"}))
+		cli.FromCall(r, calls.ListSeeds, nil, showSeeds, &cobra.Command{
+			Use:         "list",
+			Short:       "List the seeds, and how much of each was used",
+			Example:     "  weir seed list",
+			Annotations: cli.Properties{Target: cli.EachDaemon}.Annotations(),
+		}),
+		cli.FromCall(r, calls.DeleteSeed, nil, nil, &cobra.Command{
+			Use:         "delete",
+			Example:     "  weir seed delete 1",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}))
 
 	return c
 }
@@ -40,6 +52,8 @@ func addSeeds(r *cli.Remote) *cobra.Command {
 		Long: "SOURCE is the path of a disk image, archive or block device on the daemon's computer, or an NBD URI. Weir finds the machine\n" +
 			"by the content. It never changes the source, which must stay in place until the machine is copied.\n\n" +
 			"If the command is interrupted, repeat it. Files that were added and have not changed are not read again.",
+		Example:     "  weir seed add /mnt/usb/web.qcow2 /mnt/usb/db.vmdk",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, sources []string) (added api.SeedList, err error) {
 			bar := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer bar.Close()

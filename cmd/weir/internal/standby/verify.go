@@ -26,6 +26,9 @@ func VerifyCommand() *cobra.Command {
 		Use:   "verify [VOLUME]",
 		Short: "Check that the gateway, the provider and the standby disks hold the same data",
 		Args:  cobra.MaximumNArgs(1),
+		Example: "  weir verify\n" +
+			"  weir verify web --repair",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var v workflow.Verification
@@ -185,6 +188,8 @@ func ScrubCommand() *cobra.Command {
 		Long: "The gateway reads its volumes and repairs damaged blocks from the provider. Then every provider node reads its packs and its index,\n" +
 			"and repairs damage from another replica or from the gateway. Damage that cannot be repaired is listed by volume and range.\n\n" +
 			"The exit code is 6 if damage remains, and otherwise 3 if a node or the bucket could not be read.",
+		Example:     "  weir scrub --rate 50M",
+		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limit int64
 			if rate != "" {

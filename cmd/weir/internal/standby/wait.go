@@ -49,6 +49,9 @@ func WaitCommand() *cobra.Command {
 		Use:   "wait VOLUME | wait --group GROUP | wait --all",
 		Short: "Wait until all earlier writes are committed and on every standby disk",
 		Args:  cobra.MaximumNArgs(1),
+		Example: "  weir wait web\n" +
+			"  weir wait --group shop --timeout 10m",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch group := c.Flags().Changed("group"); {
 			case len(args) == 1 && !all && !group:

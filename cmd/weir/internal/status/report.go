@@ -30,6 +30,7 @@ func ReportCommand() *cobra.Command {
 		Example: "  weir report",
 		Long: "At a node, the report covers all hosts. It also lists the unprotected VMs, and says when storage will be full.\n" +
 			"To get it by mail, see the flag --report of weir alert add.",
+		Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
 	})
 
 	r.AddFlags(c)

@@ -30,9 +30,10 @@ func Command() *cobra.Command {
 		Short: "Show whether every group is protected, and what to do if not",
 		Long: "The state is ok only if every group can be recovered: it is replicated within its RPO, and has the standby disks that\n" +
 			"it requires (see weir group standby). Gateways and provider nodes apply the same rules.",
-		Example: "  weir status\n  weir status --check",
-		Args:    cobra.NoArgs,
-		RunE:    func(c *cobra.Command, _ []string) error { return run(c, r, check) },
+		Example:     "  weir status\n  weir status --check",
+		Args:        cobra.NoArgs,
+		Annotations: cli.Properties{Target: cli.ByItself}.Annotations(),
+		RunE:        func(c *cobra.Command, _ []string) error { return run(c, r, check) },
 	}
 
 	r.AddFlags(c)

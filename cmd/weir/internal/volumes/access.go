@@ -29,7 +29,12 @@ type accessFlags struct {
 }
 
 func accessCommand(r *cli.Remote) *cobra.Command {
-	c := &cobra.Command{Use: "access", Short: "Manage the rules that say which hosts may attach a volume: show, set, clear"}
+	c := &cobra.Command{
+		Use:   "access",
+		Short: "Manage the rules that say which hosts may attach a volume: show, set, clear",
+		Example: "  weir volume access show web\n" +
+			"  weir volume access clear web",
+	}
 	f := &accessFlags{}
 	set := &cobra.Command{
 		Use:   "set VOLUME [flags]",
@@ -43,6 +48,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 		Example: "  weir volume access set web --initiator iqn.1993-08.org.debian:01:web --user web=web.secret\n" +
 			"  weir volume access set web --tls web.example.org --host 10.1.0.0/16\n" +
 			"  weir volume access set web --sharing on",
+		Annotations: cli.Properties{Target: cli.TheServer}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
 			f.stdin, f.stderr = c.InOrStdin(), c.ErrOrStderr()
 			a, err := d.Access(c.Context(), args[0])
@@ -72,16 +78,23 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 
 	c.AddCommand(set,
 		showAccessCommand(r),
-		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{Use: "clear", Short: "Remove all access rules, so that every host may attach the volume"}))
+		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{
+			Use:         "clear",
+			Short:       "Remove all access rules, so that every host may attach the volume",
+			Example:     "  weir volume access clear web",
+			Annotations: cli.Properties{Target: cli.TheServer, Destructive: true}.Annotations(),
+		}))
 
 	return c
 }
 
 func showAccessCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "show VOLUME",
-		Short: "Show the access rules of a volume",
-		Args:  cobra.ExactArgs(1),
+		Use:         "show VOLUME",
+		Short:       "Show the access rules of a volume",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir volume access show web",
+		Annotations: cli.Properties{Target: cli.TheServer}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
 			a, err := d.Access(c.Context(), args[0])
 			warnOfBypass(c, r, args[0], a)

@@ -42,7 +42,8 @@ func attachCommand(r *cli.Remote) *cobra.Command {
 			"The device remains after the command ends. With --stay, the command keeps running: it waits for the gateway,\n" +
 			"restores broken connections, and grows the device with the volume. When it is started again, it takes over the device\n" +
 			"that it attached earlier. The service weir-attach@NAME runs it in this way.",
-		Example: "  weir volume attach web db\n  weir volume attach web --for windows\n  weir volume attach --group shop --detach",
+		Example:     "  weir volume attach web db\n  weir volume attach web --for windows\n  weir volume attach --group shop --detach",
+		Annotations: cli.Properties{Target: cli.TheServer}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.Device == "" {
 				return steps.run(c, r, args)
@@ -168,10 +169,12 @@ func attachError(err error) error {
 func detachCommand() *cobra.Command {
 	var force, whenUnused, atStop bool
 	c := &cobra.Command{
-		Use:   "detach /dev/nbdN",
-		Short: "Remove a block device that weir volume attach created on this host",
-		Args:  cobra.ExactArgs(1),
-		Long:  "The command flushes all writes to the device first. It refuses a device that is mounted.",
+		Use:         "detach /dev/nbdN",
+		Short:       "Remove a block device that weir volume attach created on this host",
+		Args:        cobra.ExactArgs(1),
+		Long:        "The command flushes all writes to the device first. It refuses a device that is mounted.",
+		Example:     "  weir volume detach /dev/nbd0",
+		Annotations: cli.Properties{Target: cli.NoDaemon}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case atStop && (force || whenUnused):

@@ -51,6 +51,8 @@ func deleteCommand(r *cli.Remote) *cobra.Command {
 				"and the unnamed recovery points that contain it will expire", exit.ErrUsage, args[0]),
 				"to confirm, add --yes")
 		},
+		Example:     "  weir volume delete scratch --yes",
+		Annotations: cli.Properties{Target: cli.TheGateway, Destructive: true}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (deletion, error) {
 			return deleteVolume(c.Context(), d, args[0], drop)
 		}, showDeletion),

@@ -47,7 +47,11 @@ func importCommand(r *cli.Remote) *cobra.Command {
 			"nbds://HOST/EXPORT or nbd+unix:///EXPORT?socket=PATH. Nothing may write to it during the import.\n\n" +
 			"The volume appears when the copy is complete. Holes and zeroes are not copied. The import runs as a job, and continues\n" +
 			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.",
-		RunE: func(c *cobra.Command, args []string) error { return i.run(c, r, args[0], args[1]) },
+		Example: "  weir volume import shop /srv/export/shop.ova --trim\n" +
+			"  weir volume import shop-data /srv/export/shop.ova/shop-disk2.vmdk   # one of several disks\n" +
+			"  weir volume import web nbd://old.example/web --background",
+		Annotations: cli.Properties{Target: cli.SourceFirst}.Annotations(),
+		RunE:        func(c *cobra.Command, args []string) error { return i.run(c, r, args[0], args[1]) },
 	}
 
 	i.flags(c)

@@ -15,11 +15,22 @@ import (
 // SessionCommand returns weir session.
 func SessionCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "session", Short: "Manage the connections of hosts: list, drop, forget"}
+	c := &cobra.Command{
+		Use:   "session",
+		Short: "Manage the connections of hosts: list, drop, forget",
+		Example: "  weir session list\n" +
+			"  weir session drop ID\n" +
+			"  weir session forget web",
+	}
 	r.AddFlags(c)
 	c.AddCommand(
 		listSessionsCommand(r), forgetHostsCommand(r),
-		cli.FromCall(r, calls.DropSession, nil, nil, &cobra.Command{Use: "drop", Short: "Disconnect a host; it can reconnect if the access rules allow that"}))
+		cli.FromCall(r, calls.DropSession, nil, nil, &cobra.Command{
+			Use:         "drop",
+			Short:       "Disconnect a host; it can reconnect if the access rules allow that",
+			Example:     "  weir session drop ID",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
+		}))
 	return c
 }
 
@@ -30,9 +41,11 @@ func listSessionsCommand(r *cli.Remote) *cobra.Command {
 	}, func(p *output.Printer, list []api.Session) { showSessions(p, list, time.Now()) })
 
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the attached hosts",
-		Args:  cobra.NoArgs,
+		Use:         "list",
+		Short:       "List the attached hosts",
+		Args:        cobra.NoArgs,
+		Example:     "  weir session list",
+		Annotations: cli.Properties{Target: cli.EachDaemon}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if disconnected {
 				return cli.Call(r, disconnectedHosts, showDisconnected)(c, args)
@@ -72,6 +85,8 @@ func forgetHostsCommand(r *cli.Remote) *cobra.Command {
 		Long: "A host that was disconnected without a logout can reconnect by itself, with its cached data. Weir therefore refuses to\n" +
 			"revert, restore or fail back its volume. Run this command only when the host is off, has been restarted, or has unmounted\n" +
 			"the volume. Otherwise the host can damage the new content.",
+		Example:     "  weir session forget web",
+		Annotations: cli.Properties{Target: cli.TheGateway, Destructive: true}.Annotations(),
 	})
 	c.Flags().StringVar(&in.Host, "host", "", "forget only the host with this `NAME` in weir session list --disconnected")
 	return c

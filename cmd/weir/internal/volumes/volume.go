@@ -24,7 +24,13 @@ const blockSizeHelp = "sector size, 512 or 4096 bytes (default: that of the imag
 // Command returns weir volume.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "volume", Short: "Manage volumes: create, import, list, resize, attach, delete"}
+	c := &cobra.Command{
+		Use:   "volume",
+		Short: "Manage volumes: create, import, list, resize, attach, delete",
+		Example: "  weir volume create web 20G\n" +
+			"  weir volume create web 20G --protect   # with its own group, a secret and a standby disk\n" +
+			"  weir volume import shop /srv/export/shop.ova --trim",
+	}
 	r.AddFlags(c)
 	blockSize := 0
 	var image, from string
@@ -60,6 +66,10 @@ func Command() *cobra.Command {
 			"reports the progress, and weir wait waits for the end.\n\n" +
 			"With --from, the content is copied instead. See weir volume import.\n\n" + protectHelp,
 		Args: cobra.RangeArgs(1, 2),
+		Example: "  weir volume create web 20G\n" +
+			"  weir volume create web 20G --protect   # with its own group, a secret and a standby disk\n" +
+			"  weir volume create db --adopt /dev/vg0/db",
+		Annotations: cli.Properties{Target: cli.SourceFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := protection.check(); err != nil {
 				return err
@@ -97,15 +107,19 @@ func Command() *cobra.Command {
 
 	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), moveCommand(r), deleteCommand(r), accessCommand(r), attachCommand(r), detachCommand(),
 		&cobra.Command{
-			Use:   "list [GROUP]",
-			Short: "List volumes",
-			Args:  cobra.MaximumNArgs(1),
-			RunE:  cli.Call(r, lookup.Volumes, render.Volumes),
+			Use:         "list [GROUP]",
+			Short:       "List volumes",
+			Args:        cobra.MaximumNArgs(1),
+			Example:     "  weir volume list",
+			Annotations: cli.Properties{Target: cli.EachCluster}.Annotations(),
+			RunE:        cli.Call(r, lookup.Volumes, render.Volumes),
 		},
 		&cobra.Command{
-			Use:   "show VOLUME",
-			Short: "Show one volume and how to attach it",
-			Args:  cobra.ExactArgs(1),
+			Use:         "show VOLUME",
+			Short:       "Show one volume and how to attach it",
+			Args:        cobra.ExactArgs(1),
+			Example:     "  weir volume show web",
+			Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 				volume, err := lookup.VolumeID(c.Context(), d, args[0])
 				if err != nil {
@@ -115,10 +129,12 @@ func Command() *cobra.Command {
 			}, showVolume),
 		},
 		&cobra.Command{
-			Use:   "resize VOLUME SIZE | resize VOLUME +MORE",
-			Short: "Grow a volume to a size, or by an amount",
-			Args:  cobra.ExactArgs(2),
-			RunE:  cli.Call(r, resizeVolume, showVolume),
+			Use:         "resize VOLUME SIZE | resize VOLUME +MORE",
+			Short:       "Grow a volume to a size, or by an amount",
+			Args:        cobra.ExactArgs(2),
+			Example:     "  weir volume resize web +50G",
+			Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
+			RunE:        cli.Call(r, resizeVolume, showVolume),
 		},
 	)
 
@@ -222,9 +238,11 @@ func showVolume(p *output.Printer, v api.Volume) {
 // sensitivityCommand shows or sets how much effort the encoder spends on a volume.
 func sensitivityCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use:   "sensitivity VOLUME [fast|balanced|thorough]",
-		Short: "Show or set how much processor time packaging spends to send fewer bytes",
-		Args:  cobra.RangeArgs(1, 2),
+		Use:         "sensitivity VOLUME [fast|balanced|thorough]",
+		Short:       "Show or set how much processor time packaging spends to send fewer bytes",
+		Args:        cobra.RangeArgs(1, 2),
+		Example:     "  weir volume sensitivity web thorough",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
 			if len(args) == 1 {
 				return d.Packaging(c.Context(), args[0])
@@ -245,6 +263,8 @@ func writesCommand(r *cli.Remote) *cobra.Command {
 			"cached: a write is acknowledged from memory, which is faster. If the gateway loses power, the writes since the last\n" +
 			"flush are lost, and a host that keeps running does not notice. Never choose cached for ESXi, which does not flush.\n\n" +
 			"The setting applies immediately, and survives a restart. The default for all volumes is the daemon's flag --writes.",
+		Example:     "  weir volume writes scratch cached",
+		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Writes, error) {
 			if len(args) == 1 {
 				return d.Writes(c.Context(), args[0])
@@ -278,6 +298,11 @@ func moveCommand(r *cli.Remote) *cobra.Command {
 			}
 			return nil
 		},
+		Annotations: cli.Properties{
+			Target: cli.TheGateway,
+			AfterInterrupt: api.Step("A move that was still copying is undone. Otherwise it finishes in the background. To check, run",
+				"weir volume show SUBJECT"),
+		}.Annotations(),
 	})
 
 	c.Flags().StringVar(&in.Body.Group, "group", "", "the `GROUP` that it moves to")
