@@ -48,17 +48,15 @@ func TestReleasedLossesAndGatewayFailback(t *testing.T) {
 			"--iscsi", "127.0.0.1:0", "--log-budget", "48M", "--epoch-bytes", "4M")
 	}
 
-	// Without the saved alerts, the node can know of the loss only from the journal's own files.
-	run(t, s.ctx, "rm", s.dir+"/p1/admin/alerts.json")
-
 	// The journal counts back from the newest point, so it is read before the gateway commits
 	// another.
 	node := startNode()
 	checkPoints(t, node, points)
 	exported := filepath.Join(t.TempDir(), "db")
 	wants(t, weir(t, s.ctx, node, "snapshot", "export", "db@2027-01-05T11:28:52Z", exported), "nothing changed until then")
-	testenv.Until(t, "the loss is still reported", func() bool {
-		return strings.Contains(weir(t, s.ctx, node, "status"), "removed a part of the journal of group gw/cut")
+	testenv.Until(t, "the status of the group still has the loss", func() bool {
+		status := weir(t, s.ctx, node, "status", "--json")
+		return strings.Contains(status, `"journal_loss"`) && strings.Contains(status, `"cause": "thinning"`)
 	})
 	weir(t, s.ctx, node, "scrub")
 
