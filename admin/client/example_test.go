@@ -21,7 +21,7 @@ func Example() {
 	}
 	defer c.Close()
 
-	status, err := c.Status(context.Background())
+	status, err := client.Do(context.Background(), c, calls.GetStatus, calls.None{})
 	if err != nil {
 		log.Fatal(err)
 	}

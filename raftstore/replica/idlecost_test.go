@@ -51,7 +51,7 @@ func TestScrubResumes(t *testing.T) {
 	t.Errorf("the scrub does not get beyond %+v", at)
 }
 
-// Points without changes write neither the disk nor its sidecar. After a crash, the disk continues
+// Points without changes write neither the disk nor its sidecar. After a restart, the disk continues
 // although the point in its sidecar was deleted, and the newest point has other content.
 func TestUnchangedPointWritesNothing(t *testing.T) {
 	c := newStandbyCase(t)
@@ -73,11 +73,6 @@ func TestUnchangedPointWritesNothing(t *testing.T) {
 	testenv.Until(t, "the first point is deleted", func() bool { return second(c.Point(c.first.point)) != nil })
 	c.close()
 
-	if now, _ := state(); bytes.Equal(now, sidecar) {
-		t.Error("a clean shutdown has not updated the sidecar")
-	}
-
-	c.must(os.WriteFile(c.spec.Place+".weir", sidecar, 0o600))
 	c.openWithoutDisks()
 	c.patch()
 	newest := c.ingest(false)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -30,6 +31,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	for _, inCopy := range []bool{false, true} {
 		requests := make(chan string, 10)
 		gateway := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(release.Header, release.Greeting)
 			requests <- r.Method + " " + r.URL.Path
 			_, _ = w.Write([]byte("{}"))
 		}))
@@ -56,7 +58,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 			t.Errorf("the file with the token: %v, %v", info, err)
 		}
 
-		want := []string{"DELETE /api/v1/protections/db", "POST /api/v1/protections/db/report"}
+		want := []string{"GET /healthz", "DELETE /api/v1/protections/db", "POST /api/v1/protections/db/report"}
 		if inCopy { // removing the agent from a copy must not stop the protection of the original
 			s.put("/", "sys/class/dmi/id/product_uuid", "other")
 			want = nil
