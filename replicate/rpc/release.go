@@ -19,7 +19,7 @@ func greetCaller(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle g
 	if err := release.Check("the caller", greeting); err != nil {
 		return nil, ToStatus(err)
 	}
-	return handle(ctx, req)
+	return handle(release.WithGreeting(ctx, greeting), req)
 }
 
 // nodeRelease exchanges releases with the node at the other end of one connection.
@@ -33,6 +33,13 @@ type nodeRelease struct {
 // intercept is the client's interceptor.
 func (n *nodeRelease) intercept(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	// A node that has joined counts toward the majority, so the check must come first.
+	if method == Provider_Join_FullMethodName {
+		if err := n.intercept(ctx, Cluster_Lead_FullMethodName, &LeadRequest{}, &LeadReply{}, cc, invoke, opts...); err != nil {
+			return err
+		}
+	}
+
 	// A refused node gets no further call until it has been upgraded.
 	if n.refused.Load() {
 		if err := n.probe(ctx, cc, invoke); err != nil {
@@ -49,8 +56,7 @@ func (n *nodeRelease) intercept(ctx context.Context, method string, req, reply a
 		return err
 	}
 
-	answered := callErr == nil || unimplemented(callErr)
-	if answered && greeting == "" && !n.accepted.Load() {
+	if greeting == "" && !n.accepted.Load() && answered(ctx, callErr) {
 		if err := n.probe(ctx, cc, invoke); err != nil {
 			return err
 		}
@@ -64,7 +70,7 @@ func (n *nodeRelease) probe(ctx context.Context, cc *grpc.ClientConn, invoke grp
 	err := invoke(ctx, Journal_EndSearch_FullMethodName, &JournalRequest{}, &EndSearchReply{}, cc,
 		grpc.ForceCodecV2(Codec()))
 	tooOld := unimplemented(err)
-	if noAnswer := IsUnreachable(FromStatus(err)) || ctx.Err() != nil; !noAnswer {
+	if answered(ctx, err) {
 		n.accepted.Store(!tooOld)
 		n.refused.Store(tooOld)
 	}
@@ -73,4 +79,9 @@ func (n *nodeRelease) probe(ctx context.Context, cc *grpc.ClientConn, invoke grp
 		return release.TooOld(n.node)
 	}
 	return nil
+}
+
+// answered reports whether the result of a call has come from the node.
+func answered(ctx context.Context, err error) bool {
+	return ctx.Err() == nil && !IsUnreachable(FromStatus(err))
 }

@@ -21,9 +21,9 @@ import (
 type otherRelease struct {
 	UnimplementedProviderServer
 	UnimplementedJournalServer
-	greeting       string
-	hasEndSearch   atomic.Bool
-	points, probes atomic.Int32
+	greeting              string
+	hasEndSearch          atomic.Bool
+	points, joins, probes atomic.Int32
 }
 
 func (n *otherRelease) Points(ctx context.Context, _ *PointsRequest) (*PointsReply, error) {
@@ -33,6 +33,11 @@ func (n *otherRelease) Points(ctx context.Context, _ *PointsRequest) (*PointsRep
 	return &PointsReply{}, grpc.SetTrailer(ctx, metadata.Pairs(release.Header, n.greeting))
 }
 
+func (n *otherRelease) Join(context.Context, *JoinRequest) (*JoinReply, error) {
+	n.joins.Add(1)
+	return &JoinReply{}, nil
+}
+
 func (n *otherRelease) EndSearch(context.Context, *JournalRequest) (*EndSearchReply, error) {
 	if n.probes.Add(1); !n.hasEndSearch.Load() {
 		return nil, status.Error(codes.Unimplemented, "unknown method")
@@ -40,8 +45,8 @@ func (n *otherRelease) EndSearch(context.Context, *JournalRequest) (*EndSearchRe
 	return nil, ToStatus(ErrBadRequest)
 }
 
-// start serves the node, and returns a function that calls it.
-func (n *otherRelease) start(t *testing.T) (call func() error) {
+// serve starts the node, and returns its client.
+func (n *otherRelease) serve(t *testing.T) ProviderClient {
 	serverTLS, clientTLS := testTLS(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -54,7 +59,12 @@ func (n *otherRelease) start(t *testing.T) (call func() error) {
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
 
-	calls := NewProviderClient(dialNodes(t, clientTLS, nil, l.Addr().String()))
+	return NewProviderClient(dialNodes(t, clientTLS, nil, l.Addr().String()))
+}
+
+// start serves the node, and returns a function that calls it.
+func (n *otherRelease) start(t *testing.T) (call func() error) {
+	calls := n.serve(t)
 	return func() error {
 		_, err := calls.Points(t.Context(), &PointsRequest{})
 		return err
@@ -87,6 +97,14 @@ func TestOldNodeIsRefusedUntilItIsUpgraded(t *testing.T) {
 	}
 	if got := node.probes.Load(); got != 1 {
 		t.Errorf("%d probes, want 1", got)
+	}
+}
+
+func TestOldClusterIsNotJoined(t *testing.T) {
+	node := new(otherRelease)
+	_, err := node.serve(t).Join(t.Context(), &JoinRequest{})
+	if wantRefusal(t, err, "Upgrade it to 0.8.0 first"); node.joins.Load() > 0 {
+		t.Error("the old cluster has admitted the node")
 	}
 }
 
