@@ -28,16 +28,27 @@ func Password(b []byte) (string, error) {
 
 // Token is like Password, for a secret that a program generated. It also removes what Unquote
 // removes.
-func Token(b []byte) (string, error) { return secret(b, Unquote) }
+func Token(b []byte) (string, error) {
+	token, err := secret(b, Unquote)
+	switch {
+	case errors.Is(err, errSeveralLines):
+		return "", fmt.Errorf("%w; if a mail program has wrapped the token, join its lines", err)
+	case strings.HasPrefix(token, ">"):
+		return "", errors.New("it begins with >, as a quotation in a mail does; remove that mark")
+	}
+	return token, err
+}
 
 // EnvToken returns the Token in an environment variable, or "" if it has none.
-func EnvToken(name string) string {
-	value := os.Getenv(name)
-	if token, err := Token([]byte(value)); err == nil {
-		return token
+func EnvToken(name string) (string, error) {
+	token, err := Token([]byte(os.Getenv(name)))
+	if err != nil && !errors.Is(err, ErrEmpty) {
+		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	return Unquote(value)
+	return token, nil
 }
+
+var errSeveralLines = errors.New("it must have one")
 
 func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }
 
@@ -51,7 +62,7 @@ func secret(b []byte, bare func(line string) string) (string, error) {
 	case len(lines) == 0:
 		return "", ErrEmpty
 	case len(lines) > 1:
-		return "", fmt.Errorf("it has %d lines that are not comments; it must have one", len(lines))
+		return "", fmt.Errorf("it has %d lines that are not comments; %w", len(lines), errSeveralLines)
 	case strings.Contains(lines[0], "\x00"):
 		return "", errors.New("it contains zero bytes; save it as UTF-8")
 	}

@@ -110,3 +110,12 @@ func FuzzSecrets(f *testing.F) {
 		}
 	})
 }
+
+func TestMailedTokenNamesItsDamage(t *testing.T) {
+	for text, cause := range map[string]string{"weir_abc\ndef": "wrapped", "> weir_abcdef": "begins with >"} {
+		t.Setenv("TEST_TOKEN", text)
+		if token, err := EnvToken("TEST_TOKEN"); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%q gives %q, %v; want an error with %q", text, token, err, cause)
+		}
+	}
+}

@@ -17,12 +17,15 @@ func guessHint(command string) string {
 		return api.Step("to write or list recovery plans", "weir recovery --help")
 	case "weir backup", "weir replicate", "weir machine add", "weir machine protect":
 		return api.Step("to keep recovery points of a VM", "weir protect vm NAME")
-	case "weir backup restore", "weir recover", "weir revert", "weir rollback", "weir machine restore", "weir snapshot restore":
+	case "weir backup restore", "weir recover", "weir revert", "weir rollback", "weir machine restore", "weir snapshot restore",
+		"weir volume revert", "weir volume restore":
 		return api.Step("to put a machine or a volume back to a recovery point", "weir restore MACHINE --at POINT")
 	case "weir vm", "weir vms", "weir list", "weir ls":
 		return api.Step("to list the machines", "weir machine list")
 	case "weir test", "weir recovery test", "weir recovery drill":
 		return api.Step("to test a recovery plan", "weir drill PLAN")
+	case "weir migrate failback":
+		return api.Step("to bring machines or volumes home", "weir failback --help")
 	case "weir init", "weir install":
 		return api.Step("to prepare this host", "weir setup --help")
 	}

@@ -16,11 +16,13 @@ func TestWrongGuesses(t *testing.T) {
 		"plan shop":               "weir recovery --help",
 		"plan new --gateway gw1":  "weir recovery --help",
 		"rollback web --at 14:00": "weir restore MACHINE",
+		"volume revert v@a --yes": "weir restore MACHINE",
 		"vms":                     "weir machine list",
 		"plam":                    "did you mean:\n  weir plan",
 	} {
 		root := &cobra.Command{Use: "weir", SilenceErrors: true, SilenceUsage: true}
 		root.AddCommand(&cobra.Command{Use: "plan", Args: cobra.NoArgs, Run: func(*cobra.Command, []string) {}})
+		root.AddCommand(&cobra.Command{Use: "volume"})
 		root.SetFlagErrorFunc(FlagError)
 		for _, c := range allCommands(root) {
 			wrapArgErrors(c)

@@ -157,11 +157,10 @@ func (r *Remote) UseData(dir string) { r.data = dir }
 // that order, or "" if there is none. The environment's token is therefore never sent to a context
 // that has its own.
 func (r *Remote) readToken(ofContext string) (string, error) {
-	file := cmp.Or(r.token, ofContext)
-	if file == "" {
-		return textfile.EnvToken("WEIR_TOKEN"), nil
+	token, err := textfile.EnvToken("WEIR_TOKEN")
+	if file := cmp.Or(r.token, ofContext); file != "" {
+		token, err = textfile.ReadToken(file)
 	}
-	token, err := textfile.ReadToken(file)
 	if err != nil && !errors.Is(err, textfile.ErrEmpty) {
 		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
 	}

@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -184,7 +183,9 @@ func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Setting
 
 	switch f.tokenFile {
 	case "":
-		s.Token = cmp.Or(s.Token, textfile.EnvToken("WEIR_TOKEN"))
+		if s.Token == "" {
+			s.Token, err = textfile.EnvToken("WEIR_TOKEN")
+		}
 	case "-":
 		var text []byte
 		if text, err = io.ReadAll(io.LimitReader(c.InOrStdin(), 4096)); err == nil {
@@ -195,7 +196,7 @@ func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Setting
 	}
 
 	if err != nil {
-		return s, fmt.Errorf("%w: --token-file: %w", exit.ErrUsage, err)
+		return s, fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
 	}
 	return s, nil
 }

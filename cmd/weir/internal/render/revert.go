@@ -54,6 +54,9 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	if v.DryRun && v.Backlog != nil {
 		showBacklog(p, v.Backlog)
 	}
+	if in.DiscardUnsent {
+		p.Line("  the present state is not kept, so there is no undo; unsent writes to these volumes are lost")
+	}
 	if len(v.Discarded) > 0 {
 		p.Line("  unsent snapshots to be discarded: %s", strings.Join(v.Discarded, ", "))
 	}
