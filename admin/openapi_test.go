@@ -149,7 +149,7 @@ var tags = []struct{ name, description, segments string }{
 	{"pair", "Two gateways that mirror each other", "pair"},
 	{"monitoring", "Status, alerts and diagnosis", "status alerts events report trace support-bundle"},
 	{"jobs", "Long calls that run in the background", "jobs"},
-	{"administration", "Users, API tokens, the audit log and the configuration backup", "users me tokens audit backup"},
+	{"administration", "Users, API tokens, the audit log and the configuration backup", "users setup-link me tokens audit backup"},
 }
 
 // tagOf chooses a tag by the first segment of a path. Below a group, the segment after the group's

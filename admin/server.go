@@ -121,7 +121,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements, labels), vmRoutes(b.VMs), restoreRoutes(b.Restorer, labels), planRoutes(b), pairRoutes(b.Pair, s.jobs),
 		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds), system.routes(),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones, labels), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
-		archiveRoutes(b, opt.EventLog, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.EventLog, s.status}.routes(), s.audit.routes())
+		archiveRoutes(b, opt.EventLog, s.status), userRoutes(opt.Gate, b.Overview), board.routes(), eventFeed{opt.EventLog, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}

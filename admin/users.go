@@ -3,13 +3,14 @@ package admin
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
 )
 
-func userRoutes(gate *auth.Gate) []*route {
+func userRoutes(gate *auth.Gate, overview Overview) []*route {
 	return []*route{
 		jsonRoute(calls.GetMe, func(ctx context.Context, _ calls.None) (api.Me, error) {
 			c := auth.From(ctx)
@@ -27,6 +28,9 @@ func userRoutes(gate *auth.Gate) []*route {
 		}),
 		jsonRoute(calls.CreateUser, func(ctx context.Context, in calls.With[api.UserCreate]) (api.User, error) {
 			return gate.AddUser(ctx, in.Body)
+		}),
+		jsonRoute(calls.CreateSetupLink, func(context.Context, calls.None) (api.SetupLink, error) {
+			return setupLink(gate, overview.Status().Addresses.Page)
 		}),
 		jsonRoute(calls.GetUser, func(_ context.Context, in calls.OfUser) (api.User, error) {
 			return gate.User(in.User)
@@ -47,6 +51,16 @@ func userRoutes(gate *auth.Gate) []*route {
 			return gate.DeleteToken(in.Token)
 		}),
 	}
+}
+
+func setupLink(gate *auth.Gate, page string) (api.SetupLink, error) {
+	expires := time.Now().Add(auth.SetupLife).UTC()
+	token := gate.SetupToken()
+	if token == "" {
+		return api.SetupLink{}, api.WithAdvice(fmt.Errorf("%w: the first user exists already", api.ErrConflict),
+			api.Step("to add another admin, run", "weir user add NAME --role admin"))
+	}
+	return api.SetupLink{URL: page + "setup?token=" + token, Expires: expires}, nil
 }
 
 func changeUser(ctx context.Context, gate *auth.Gate, name string, in api.UserChange) (api.User, error) {

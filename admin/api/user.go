@@ -70,3 +70,9 @@ type Me struct {
 	Role string `json:"role" enum:"viewer,operator,admin"`
 	Via  string `json:"via" doc:"how the caller authenticated" enum:"local,token,session"`
 }
+
+// SetupLink lets its holder create the first user, who is an admin.
+type SetupLink struct {
+	URL     string    `json:"url_with_token" doc:"opens the form; it replaces any earlier link"`
+	Expires time.Time `json:"expires"`
+}

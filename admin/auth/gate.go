@@ -45,7 +45,8 @@ type Gate struct {
 
 	setup struct {
 		sync.Mutex
-		token string // SHA-256; empty once the first user exists
+		token   string // SHA-256; empty once the first user exists
+		expires time.Time
 	}
 }
 
@@ -77,8 +78,11 @@ func Open(o Options) (*Gate, error) {
 	}, nil
 }
 
-// SetupToken returns a one-time token for creating the first user, and invalidates any earlier one.
-// It returns "" if users exist.
+// SetupLife is how long a setup token is valid.
+const SetupLife = time.Hour
+
+// SetupToken returns a one-time token for creating the first user within SetupLife, and invalidates
+// any earlier one. It returns "" if users exist.
 func (g *Gate) SetupToken() string {
 	if g.HasUsers() || g.store.follows {
 		return ""
@@ -87,6 +91,7 @@ func (g *Gate) SetupToken() string {
 	g.setup.Lock()
 	defer g.setup.Unlock()
 	g.setup.token = sum(t)
+	g.setup.expires = g.now().Add(SetupLife)
 	return t
 }
 
@@ -104,9 +109,8 @@ func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address st
 	g.setup.Lock()
 	defer g.setup.Unlock()
 
-	if g.setup.token == "" || !same(sum(setupToken), g.setup.token) {
-		return "", api.Advise(fmt.Errorf("%w: this is not the setup token", api.ErrUnauthorized),
-			"weir prints a new token at each start")
+	if g.setup.token == "" || !same(sum(setupToken), g.setup.token) || !g.now().Before(g.setup.expires) {
+		return "", fmt.Errorf("%w: this is not the setup token, or it has expired", api.ErrUnauthorized)
 	}
 
 	g.backoff.succeed("", address, g.now())

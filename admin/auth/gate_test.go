@@ -381,3 +381,18 @@ func endsSoon(ctx context.Context) bool {
 	<-ctx.Done()
 	return true
 }
+
+func TestSetupTokenExpires(t *testing.T) {
+	g, _ := open(t, t.TempDir())
+	now := time.Now()
+	g.now = func() time.Time { return now }
+	token := g.SetupToken()
+
+	now = now.Add(SetupLife)
+	if _, err := g.SetUp(t.Context(), token, "admin", good, "::1"); !errors.Is(err, api.ErrUnauthorized) {
+		t.Errorf("an expired token: %v", err)
+	}
+	if _, err := g.SetUp(t.Context(), g.SetupToken(), "admin", good, "::2"); err != nil {
+		t.Errorf("a new token: %v", err)
+	}
+}

@@ -28,6 +28,12 @@ var (
 		Status:  http.StatusCreated,
 	})
 
+	CreateSetupLink = declare[None, api.SetupLink]("createSetupLink", "POST /setup-link", Spec{
+		Summary: "Create a link with which the first user can be created in a browser",
+		Role:    Admin,
+		Status:  http.StatusCreated,
+	})
+
 	GetUser = declare[OfUser, api.User]("getUser", "GET /users/{user}", Spec{
 		Summary: "One user",
 		Role:    Admin,

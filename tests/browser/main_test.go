@@ -8,10 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -70,18 +71,14 @@ func kill(t *testing.T, d *harness.Daemon) {
 	}
 }
 
-var setupLink = regexp.MustCompile(`https?://\S+/setup\?token=\S+`)
-
-// setupURL returns the link that creates a daemon's first user. The daemon prints it shortly after
-// its API begins to answer.
-func setupURL(t *testing.T, d *harness.Daemon) (link string) {
+// setupURL returns a link that creates a daemon's first user.
+func setupURL(t *testing.T, d *harness.Daemon) string {
 	t.Helper()
-	testenv.Until(t, "the daemon has printed its set-up link", func() bool {
-		log, _ := os.ReadFile(d.Log)
-		link = setupLink.FindString(string(log))
-		return link != ""
-	})
-	return link
+	link, err := client.Do(t.Context(), d.Client, calls.CreateSetupLink, calls.None{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return link.URL
 }
 
 // line is what a scenario says.

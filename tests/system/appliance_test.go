@@ -223,8 +223,8 @@ func TestAppliance(t *testing.T) {
 	c := m.dial(t, ctx, frontend, "v")
 	t.Logf("ready %.1f s after power-on by BIOS, with %.1f s of processor time, the data disk formatted", time.Since(began).Seconds(), m.cpu())
 
-	waits(t, ctx, "the console shows the setup address", func() error {
-		if out := m.console(); !strings.Contains(out, "is ready, data in") || !strings.Contains(out, "/setup?token=") {
+	waits(t, ctx, "the log says that the role is ready, and has no set-up link", func() error {
+		if out := m.console(); !strings.Contains(out, "is ready, data in") || strings.Contains(out, "/setup?token=") {
 			return errors.New(out)
 		}
 		return nil

@@ -13,6 +13,7 @@ import (
 
 // upAsShown starts the page's next `weir up` command, with free ports and the given data directory.
 func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data string) {
+	page.Replace("http://127.0.0.1:8480/setup?token=…", "weir user link") // the test has no terminal
 	t.Helper()
 	spec := upSpec(t, page.Take("weir up")[2:]...)
 	spec.Data = filepath.Join(page.Dir, data)

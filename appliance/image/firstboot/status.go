@@ -45,12 +45,9 @@ type ServiceStatus struct {
 	fingerprint string
 }
 
-// Invite shows the link to the set-up page on the screen and in the log.
+// Invite has the console show the link to the set-up page. The link stays out of the log, because
+// its holder can take over the appliance.
 func (m *Machine) Invite(in Invitation) error {
-	for _, link := range m.setupLinks(in.Code) {
-		m.Say("set up at %s", link)
-	}
-	m.Say("certificate SHA-256 %s", in.Fingerprint)
 	text, err := json.Marshal(in)
 	if err != nil {
 		return err

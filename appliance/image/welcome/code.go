@@ -17,6 +17,10 @@ const (
 	codeAlphabet = "ACDEFGHJKLMNPRTUVWXY34679" // without characters that look like others
 	codeLength   = 10
 
+	// The screen shows a new code after this time. The previous code stays valid for as long again,
+	// so that a form that has just been opened can be completed.
+	codeRenewal = time.Hour
+
 	guessWindow = time.Minute
 	guessesMax  = 5   // wrong codes from one address
 	guessersMax = 256 // addresses with wrong codes
@@ -42,15 +46,31 @@ func newCode() string {
 // codeChecker limits the wrong codes of each address, so that one client cannot lock out the owner.
 // It is safe for concurrent use.
 type codeChecker struct {
-	code string
-	mu   struct {
+	mu struct {
 		sync.Mutex
-		since time.Time
-		wrong map[string]int
+		code, previous string
+		since          time.Time
+		wrong          map[string]int
 	}
 }
 
+// renew returns a new code, and invalidates the one before the present one.
+func (c *codeChecker) renew() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.previous = c.mu.code
+	c.mu.code = newCode()
+	return c.mu.code
+}
+
+func (c *codeChecker) current() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.code
+}
+
 func (c *codeChecker) check(given, address string, now time.Time) error {
+	given = strings.ToUpper(strings.TrimSpace(given))
 	if given == "" {
 		return errWrongCode
 	}
@@ -67,7 +87,7 @@ func (c *codeChecker) check(given, address string, now time.Time) error {
 		return errGuessing
 	}
 
-	if !equalSecrets(strings.ToUpper(strings.TrimSpace(given)), c.code) {
+	if !equalSecrets(given, c.mu.code) && !equalSecrets(given, c.mu.previous) {
 		c.mu.wrong[address]++
 		return errWrongCode
 	}

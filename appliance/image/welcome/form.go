@@ -46,7 +46,7 @@ func (s *server) showForm(w http.ResponseWriter, r *http.Request) {
 	}
 
 	render(w, http.StatusOK, "form.html", view{
-		Code:    s.codes.code,
+		Code:    s.codes.current(),
 		State:   state,
 		Answers: answers,
 		Notice:  s.machine.LastError(),
@@ -185,7 +185,7 @@ func (s *server) complete(w http.ResponseWriter, r *http.Request, answers api.Se
 }
 
 func (s *server) formView(answers api.SetupRequest) view {
-	return view{Code: s.codes.code, State: s.machine.State(), Answers: answers}
+	return view{Code: s.codes.current(), State: s.machine.State(), Answers: answers}
 }
 
 // returnForm shows the form again, with the cause of a failure and the answers.

@@ -38,7 +38,6 @@ func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error
 
 	p := &port{address: ":" + m.Ports.Admin, tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{web.Certificate}}}
 	s := &server{machine: m, port: p, done: make(chan outcome, 1)}
-	s.codes.code = newCode()
 	s.activation = &firstboot.Activation{Machine: m, Join: join, WebDir: dir, ReleasePort: p.release}
 
 	p.http = &http.Server{
@@ -53,16 +52,7 @@ func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error
 		return err
 	}
 
-	var end outcome
-	if err := m.Invite(firstboot.Invitation{Code: s.codes.code, Fingerprint: web.Fingerprint}); err != nil {
-		s.end(outcome{err: err})
-	}
-
-	select {
-	case <-ctx.Done(): // as after a set-up on the screen
-	case end = <-s.done:
-	}
-
+	end := s.inviteUntilDone(ctx, web.Fingerprint)
 	p.shutDown(ctx)
 	if end.err != nil || ctx.Err() != nil {
 		return end.err
@@ -74,6 +64,23 @@ func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error
 	finishErr := s.activation.Finish(ctx)
 	startErr := m.Start(ctx, end.rolesToStart)
 	return errors.Join(finishErr, startErr)
+}
+
+// inviteUntilDone keeps a valid link on the screen until the set-up has ended.
+func (s *server) inviteUntilDone(ctx context.Context, fingerprint string) outcome {
+	for {
+		if err := s.machine.Invite(firstboot.Invitation{Code: s.codes.renew(), Fingerprint: fingerprint}); err != nil {
+			s.end(outcome{err: err})
+		}
+
+		select {
+		case <-ctx.Done(): // as after a set-up on the screen
+			return outcome{}
+		case end := <-s.done:
+			return end
+		case <-time.After(codeRenewal):
+		}
+	}
 }
 
 // port is an HTTP server whose listener can be closed and opened again while its connections stay.

@@ -14,7 +14,8 @@ import (
 )
 
 func TestGuessingIsLimited(t *testing.T) {
-	c, now := &codeChecker{code: newCode()}, time.Now()
+	c, now := &codeChecker{}, time.Now()
+	right := c.renew()
 	expect := func(code, address string, want error) {
 		t.Helper()
 		if err := c.check(code, address, now); !errors.Is(err, want) {
@@ -26,15 +27,15 @@ func TestGuessingIsLimited(t *testing.T) {
 		expect("guess", "other", errWrongCode)
 	}
 
-	expect(c.code, "other", errGuessing)
-	expect(strings.ToLower(c.code), "owner", nil)
+	expect(right, "other", errGuessing)
+	expect(strings.ToLower(right), "owner", nil)
 	for i := range guessersMax - 1 {
 		expect("guess", fmt.Sprint(i), errWrongCode)
 	}
 
 	expect("guess", "one more", errGuessing)
 	now = now.Add(guessWindow)
-	expect(c.code, "other", nil)
+	expect(right, "other", nil)
 }
 
 // The server has no machine, so a request that got past the check would panic.
@@ -42,14 +43,14 @@ func TestEveryRouteNeedsTheCode(t *testing.T) {
 	for _, route := range []string{"GET /", "POST /", "GET /continue", "GET /api/v1/appliance", "POST /api/v1/appliance", "POST /api/v1/appliance/setup"} {
 		for _, code := range []string{"", "WRONG"} {
 			s := &server{pending: &pendingForm{ticket: "TICKET"}}
-			s.codes.code = newCode()
+			s.codes.renew()
 			method, path, _ := strings.Cut(route, " ")
 			r := httptest.NewRequest(method, path+"?ticket="+code+"&token="+code, strings.NewReader("token="+code))
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			r.Header.Set("Authorization", "Bearer "+code)
 			w := httptest.NewRecorder()
 			s.handler().ServeHTTP(w, r)
-			if w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), s.codes.code) {
+			if w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), s.codes.current()) {
 				t.Errorf("%s with %q: %d %s", route, code, w.Code, w.Body)
 			}
 		}
@@ -88,5 +89,16 @@ func TestTimeInTheForm(t *testing.T) {
 
 	if emptied := parseAnswers(url.Values{"time_servers": {""}}, nil); emptied.TimeServers == nil || !emptied.Time.IsZero() {
 		t.Errorf("an empty field must remove the time servers, and leave the clock alone: %+v", emptied)
+	}
+}
+
+func TestCodeExpiresWithTheSecondRenewal(t *testing.T) {
+	var codes codeChecker
+	first := codes.renew()
+	for _, want := range []error{nil, nil, errWrongCode} {
+		if err := codes.check(first, "192.0.2.1", time.Now()); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		codes.renew()
 	}
 }

@@ -31,12 +31,13 @@ const (
 // Options configure the demonstration. The zero value is valid, and skips the rounds of small
 // updates.
 type Options struct {
-	Folder  string    // directory to use and keep; empty: a temporary one that is removed
-	Rounds  int       // rounds of small updates after the recorded steps
-	Out     io.Writer // progress messages; nil: none
-	Log     io.Writer // component logs, if Verbose is set
-	Verbose bool
-	Hold    bool // stay up at the end until ctx ends
+	Folder     string    // directory to use and keep; empty: a temporary one that is removed
+	Rounds     int       // rounds of small updates after the recorded steps
+	Out        io.Writer // progress messages; nil: none
+	Log        io.Writer // component logs, if Verbose is set
+	Verbose    bool
+	Hold       bool // stay up at the end until ctx ends
+	AtTerminal bool // Out is no log, so it may show the link that creates an admin
 }
 
 // demo is one run.
@@ -113,7 +114,10 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 	d.say("\n%s", verdict(d.report.Undone, time.Since(d.began)))
 
 	if d.opt.Hold {
-		page := cmp.Or(d.system.Ready().Setup, d.system.Addresses().Page)
+		page := d.system.Addresses().Page
+		if d.opt.AtTerminal {
+			page = cmp.Or(d.system.Ready().Setup, page)
+		}
 		d.say("\nThe web interface is at %s until you press Ctrl-C.", page)
 		<-ctx.Done()
 	}

@@ -77,7 +77,7 @@ export async function open(options = {}) {
 
 export const password = "correct horse 7";
 
-// firstLogin makes the first user, with the link that the daemon printed.
+// firstLogin makes the first user, with the set-up link of the daemon.
 export async function firstLogin(page, link = facts.setup) {
   await page.goto(link);
   await accessible(page, "setup");

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -188,6 +189,11 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 		a.NBD = a.NBDScheme() + "://" + a.NBD + "/"
 	}
 
+	// Any other output may be a log, whose readers must not be able to create an admin.
+	if r.Setup != "" && !isTerminal(out) {
+		r.Setup = "weir user link"
+	}
+
 	words := role.Words()
 	if r.Secondary {
 		words = "secondary gateway"
@@ -199,6 +205,11 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 			fmt.Fprintf(out, "  %-9s %s\n", l.Label, l.Value)
 		}
 	}
+}
+
+func isTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
 }
 
 // UpCommand returns weir up.
@@ -308,6 +319,7 @@ func DemoCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {
 				opt.Out = c.OutOrStdout()
+				opt.AtTerminal = isTerminal(opt.Out)
 			}
 			report, err := demo.Run(c.Context(), opt)
 			if err != nil {

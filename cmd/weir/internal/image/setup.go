@@ -61,7 +61,7 @@ func Command() *cobra.Command {
 
 	add("setup", "Mount the data disk and install the settings", "Reads the boot settings, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the\n"+
 		"boot settings allow it), and installs the settings for the services.", cobra.NoArgs, setUp)
-	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address. If the boot settings have changed, it instead waits for the\n"+
+	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480; the console shows its link. If the boot settings have changed, it instead waits for the\n"+
 		"services, and returns to the previous settings if they do not start.", cobra.NoArgs, welcomePage)
 	add("console", "Run the console menu", "Shows the addresses and the status, and runs the commands that you type.", cobra.NoArgs, serveConsole)
 	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+

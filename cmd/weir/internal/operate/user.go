@@ -25,13 +25,13 @@ func UserCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
 		Use:   "user",
-		Short: "Manage the users who may log in: list, add, passwd, role, delete",
+		Short: "Manage the users who may log in: list, add, link, passwd, role, delete",
 		Example: "  weir user add alice --role admin\n" +
 			"  weir user list\n" +
 			"  weir user passwd alice",
 	}
 	r.AddFlags(c)
-	c.AddCommand(userList(r), userAdd(r), userPasswd(r), userRole(r),
+	c.AddCommand(userList(r), userAdd(r), userLink(r), userPasswd(r), userRole(r),
 		cli.FromCall(r, calls.DeleteUser, nil, nil, &cobra.Command{
 			Use:         "delete",
 			Short:       "Remove a user; their sessions end",
@@ -82,6 +82,19 @@ func userAdd(r *cli.Remote) *cobra.Command {
 
 	c.Flags().StringVar(&role, "role", "viewer", "`viewer|operator|admin`")
 	return c
+}
+
+func userLink(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{
+		Use:         "link",
+		Short:       "Print a link that creates the first user in a browser, and is valid for an hour",
+		Args:        cobra.NoArgs,
+		Example:     "  weir user link",
+		Annotations: cli.Properties{Target: cli.TheNodeUnlessChosen}.Annotations(),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.SetupLink, error) {
+			return client.Do(c.Context(), d, calls.CreateSetupLink, calls.None{})
+		}, func(p *output.Printer, link api.SetupLink) { p.Line("%s", link.URL) }),
+	}
 }
 
 func userPasswd(r *cli.Remote) *cobra.Command {
