@@ -11,7 +11,8 @@ import (
 
 // Draft returns a plan that starts the groups, and the other machines unless others is nil, in one
 // step. nics are the interfaces of them all. A network for which an administrator has to choose a
-// bridge is mapped to "".
+// bridge is mapped to "". Later networks stay unconnected, so that a source host cannot choose a
+// bridge of the standby site.
 func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, others *api.PlanOthers) api.RecoveryPlan {
 	p := api.RecoveryPlan{
 		Name:             name,
@@ -19,7 +20,6 @@ func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, othe
 		Drill:            &api.Timetable{At: "02:00"},
 		DrillSpace:       defaultDrillSpace,
 		Networks:         map[string]string{},
-		SameNetworks:     true,
 	}
 
 	for _, nic := range nics {

@@ -53,7 +53,7 @@ func Format(p api.RecoveryPlan) string {
 	}
 
 	if !p.SameNetworks {
-		line("other_networks: none  # without this line, they get the bridge of the same name")
+		line("other_networks: none  # a network that is not listed stays unconnected; with same, it gets the bridge of its name")
 	}
 	if len(p.Exclude) > 0 {
 		line("exclude: %s  # machines that need no plan", quotedList(p.Exclude))

@@ -33,6 +33,9 @@ func TestDraftJoinsNoNetworks(t *testing.T) {
 	} {
 		source := Complete(Format(Draft("shop", "kvm2", c.nics, []string{"gw1/db", "gw1/wiki"}, &api.PlanOthers{})), c.bridge, []string{"agent"})
 		p, err := Parse([]byte(source), site)
+		if later := (NetworkMap{p.Networks, p.SameNetworks}).Bridge(api.MachineNIC{Network: "management"}); later != "" {
+			t.Errorf("a network that appears later is connected to %s:\n%s", later, source)
+		}
 		if err != nil || len(p.Machines) != 2 || p.Others.Step != 1 || len(p.Others.Checks) != 1 || p.Machines[1].Hypervisor != "kvm2" || p.Drill.At != "02:00" || fmt.Sprint(p.Networks) != c.want {
 			t.Errorf("%s\n%+v, %v", source, p, err)
 		}

@@ -25,9 +25,9 @@ func (n NetworkMap) Bridge(nic api.MachineNIC) string {
 	switch own, parent := n.Bridges[NetworkOf(nic)], n.Bridges[nic.Network]; {
 	case own != "":
 		return own
-	case !n.Same || parent != "" && parent != nic.Network:
+	case parent != "" && parent != nic.Network:
 		return parent
-	case nic.PortGroup != "" || !bridgeName.MatchString(nic.Network) || slices.Contains(slices.Collect(maps.Values(n.Bridges)), nic.Network):
+	case !n.Same || nic.PortGroup != "" || !bridgeName.MatchString(nic.Network) || slices.Contains(slices.Collect(maps.Values(n.Bridges)), nic.Network):
 		return ""
 	}
 	return nic.Network
