@@ -111,6 +111,7 @@
 //	DATA/migrations/NAME/         a group's migration.json; that of main is in DATA
 //	DATA/hooks/groups/NAME/       a group's hooks; those of main are in DATA/hooks
 //	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/formats/vm.md
+//	DATA/vms-plain-copy           exists if the rule for later VMs accepts decrypted copies
 //	DATA/restores/                the unfinished restores of machines; see docs/formats/restore.md
 //	DATA/failbacks/               this gateway's part of each failback; see docs/formats/failback.md
 //	DATA/unsent/                  the writes that a failback has set aside because they were never replicated

@@ -22,6 +22,7 @@ type VMProtect struct {
 	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; absent: as long as the directory has free space"`
 	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas"`
 	LocalCopy    string  `json:"local_copy,omitempty" enum:"auto,full,none" doc:"whether the gateway keeps a copy of the disks; auto when absent"`
+	PlainCopy    bool    `json:"plain_copy,omitempty" doc:"accept that disks which libvirt or QEMU encrypts are stored decrypted; absent: unchanged, at first they are refused"`
 
 	Standby *ProtectionStandby `json:"standby,omitempty" doc:"add standby disks for each VM that this request protects, now or later"`
 }

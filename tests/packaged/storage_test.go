@@ -141,7 +141,7 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 
 	// In a container, a service does not see later mounts.
 	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
-	source.run("weir protect vm --all --standby /srv/standby --every 1h")
+	source.run("weir protect vm --all --plain-copy --standby /srv/standby --every 1h")
 	for _, v := range vms {
 		source.await("weir protect list | grep '^" + v.name + " .*protected.*ready'")
 		v.restore(source)

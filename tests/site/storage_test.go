@@ -96,6 +96,11 @@ func (v *vm) plugEncrypted() {
 		v.encrypted = v.read(image)
 	}
 
+	// The VM may be protected later, or by the other host, so both hosts accept every plain copy.
+	for _, h := range []*host{v.first, v.second} {
+		v.must(os.WriteFile(filepath.Join(v.daemons[h.gateway].Data, "vms-plain-copy"), nil, 0o600))
+	}
+
 	d := data.inFile("raw", v.file("luks", v.encrypted), "<encryption format='luks'><secret type='passphrase' uuid='"+secret+"'/></encryption>")
 	d.secret, d.opaque = diskSecret, true
 	v.finishRace()

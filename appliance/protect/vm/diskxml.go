@@ -64,6 +64,7 @@ func diskOf(x *virt.Node) disk {
 		Format:     cmp.Or(x.Find("driver").Attr("type"), "raw"),
 		Opaque:     opaque(x),
 		Element:    x,
+		Encrypted:  Encryption(x) != nil,
 	}
 
 	for b := x.Find("backingStore"); b != nil; b = b.Find("backingStore") {

@@ -112,6 +112,7 @@ type disk struct {
 	Device string `json:"device,omitempty"` // QEMU's type of the guest's device, with plain QMP
 
 	Allocated int64 `json:"-"` // bytes of data, or 0 if unknown
+	Encrypted bool  `json:"-"` // by libvirt or QEMU, so a round reads the decrypted content
 
 	// While the VM runs:
 	QDev    string   `json:"-"` // the guest's device
@@ -153,6 +154,16 @@ func (inv inventory) images() []disk {
 		return inv.Disks
 	}
 	return append(slices.Clip(inv.Disks), *inv.NVRAM)
+}
+
+// encrypted returns the names of the disks that libvirt or QEMU encrypts.
+func (inv inventory) encrypted() (names []string) {
+	for _, d := range inv.Disks {
+		if d.Encrypted {
+			names = append(names, d.Name)
+		}
+	}
+	return names
 }
 
 // nvramName is the name under which the UEFI variables are copied like a disk.

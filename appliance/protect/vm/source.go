@@ -16,6 +16,10 @@ import (
 
 // Source is the protect.Source, protect.Opener, protect.Quiescer and protect.Releaser of one VM.
 type Source struct {
+	// CheckEncrypted may refuse a round. It gets the names of the disks that libvirt or QEMU
+	// encrypts. If it is set at all, that must happen before the first round.
+	CheckEncrypted func(disks []string) error
+
 	machine string
 	config  Config
 	files   durable.Files
@@ -152,6 +156,9 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 
 	if err == nil && s.identify(ctx, inv) {
 		inv, err = s.locate(ctx)
+	}
+	if err == nil && s.CheckEncrypted != nil {
+		err = s.CheckEncrypted(inv.encrypted())
 	}
 	if err == nil {
 		s.parking, err = s.parkingAfter(ctx, inv)

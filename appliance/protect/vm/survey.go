@@ -13,6 +13,8 @@ type Survey struct {
 	Size      int64 // of all disks
 	Allocated int64 // an estimate of their data that errs towards too little
 	Parked    bool  // see protect.ErrParked
+
+	Encrypted []string // the names of the disks that libvirt or QEMU encrypts
 }
 
 // Check describes a VM, or returns why it cannot be protected. It opens the disks of a parked VM
@@ -35,7 +37,7 @@ func Check(ctx context.Context, c Config, mayLock bool) (Survey, error) {
 		return Survey{}, err
 	}
 
-	out := Survey{Identity: inv.Identity, Allocated: inv.allocated(), Parked: parked}
+	out := Survey{Identity: inv.Identity, Allocated: inv.allocated(), Parked: parked, Encrypted: inv.encrypted()}
 	for _, d := range inv.Disks {
 		out.Size += d.Size
 	}

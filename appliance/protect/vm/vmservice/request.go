@@ -25,6 +25,7 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 		return out, err
 	}
 	if in.Adopt {
+		in.PlainCopy = false // the machine's disks continue without it, and the record of an adoption has no such field
 		return s.adoptRequested(ctx, in, config)
 	}
 
@@ -139,7 +140,11 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 			}
 		}
 		var err error
-		if found, err = vm.Check(ctx, config, true); err != nil {
+		found, err = vm.Check(ctx, config, true)
+		if err == nil && !in.PlainCopy && s.adoptions[machine] == nil { // the rounds of an adopted machine report a new disk
+			err = s.checkPlainCopy(machine, found.Encrypted)
+		}
+		if err != nil {
 			return api.Protection{}, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, in.Name, err)
 		}
 		r.Identity = found.Identity
@@ -186,6 +191,11 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	}
 
 	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
+		if in.PlainCopy {
+			if err := s.acceptPlainCopy(machine); err != nil {
+				return api.Protection{}, err
+			}
+		}
 		return s.protections.StartProtection(ctx, machine, start)
 	}
 
@@ -200,6 +210,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	}
 	if err == nil && old == nil {
 		err = s.inheritTracking(machine, &r)
+	}
+	if err == nil && in.PlainCopy {
+		err = s.acceptPlainCopy(machine)
 	}
 	if err == nil {
 		err = store(s, machine, recordName, r)

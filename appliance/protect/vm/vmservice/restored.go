@@ -121,7 +121,9 @@ func (s *Service) newSource(machine string, r record, save *saving) *vm.Source {
 	if save != nil {
 		r.Exclude = slices.Concat(r.Exclude, save.lost)
 	}
-	return vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
+	source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
+	source.CheckEncrypted = func(disks []string) error { return s.checkPlainCopy(machine, disks) }
+	return source
 }
 
 // sourceFor adapts the result of newSource to the state of its machine.

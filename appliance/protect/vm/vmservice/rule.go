@@ -137,7 +137,11 @@ func (s *Service) protectAll(ctx context.Context, in api.VMProtect, domains []vm
 // setRule makes a request for all VMs the rule of its daemon, or removes that rule if the request
 // is for once. The caller holds mu.
 func (s *Service) setRule(uri string, in api.VMProtect) error {
-	in.UUIDs = ""
+	if err := s.setHostPlainCopy(in); err != nil {
+		return err
+	}
+
+	in.UUIDs, in.PlainCopy = "", false
 	in.Reuse, in.Adopt = false, false // a later VM must not overwrite a group that happens to have its name
 	return s.changeHost(func(h hostRecord) {
 		if in.Once {

@@ -74,6 +74,7 @@ func vmCommand() *cobra.Command {
 	f.StringVar(&o.request.Libvirt, "libvirt", "", "`URI` of the libvirt daemon (default qemu:///system)")
 	f.StringVar(&o.request.QMP, "qmp", "", "`PATH` of a QMP socket that only Weir uses, for a VM without libvirt")
 	f.BoolVar(&o.request.Freeze, "freeze", false, "have the guest agent freeze the file systems at the start of each round")
+	f.BoolVar(&o.request.PlainCopy, "plain-copy", false, "accept that disks which libvirt or QEMU encrypts are stored decrypted at both sites")
 	f.StringVar(&o.request.GuestAgent, "guest-agent", "", "`PATH` of the guest agent's socket, for --freeze with --qmp")
 	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it (default: the setting scratch, or /var/tmp)")
 	f.StringVar(&o.request.LocalCopy, "local-copy", "", "`MODE`: full keeps a copy of the disks at the gateway, none only hashes (default auto: full if it fits easily)")
