@@ -18,7 +18,6 @@ func TestOverwriteTakesTheGroupOnce(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {
 			x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
-			ok(rpc.NewRightsClient(x.node.cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: x.shops()[0].GetGroup(), Gateway: "g2"}))
 			ok(nil, x.restore())
 			put(t, x.g2, "web", blockOf(3), 0)
 			ok(x.g2.verifier.Wait(ctx, "web", quiet))

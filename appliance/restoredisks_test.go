@@ -61,6 +61,7 @@ func startTwoGateways(t *testing.T) *twoGateways {
 		ok(x.g1.verifier.Wait(t.Context(), v, quiet))
 	}
 
+	ok(rpc.NewRightsClient(x.node.cluster.Conn).Grant(t.Context(), &rpc.GrantRequest{Group: x.shops()[0].GetGroup(), Gateway: "g2"}))
 	return x
 }
 
@@ -129,12 +130,10 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	}
 
 	refused("recorded to hold volume db", "web", "db", "db", "web")
-	record := x.g2.groups.Named(api.DefaultGroup).Record // a real volume would cost g2 the right to take a group without a grant
+	record := x.g2.groups.Named(api.DefaultGroup).Record
 	ok(nil, record.Change(func(f *group.Record) { f.Volumes = []group.RecordedVolume{{Name: "db"}} }))
 	refused("must be unique on a gateway")
 	ok(nil, record.Change(func(f *group.Record) { f.Volumes = nil }))
-	ok(rpc.NewRightsClient(x.node.cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: x.shops()[0].GetGroup(), Gateway: "g2"}))
-	refused("recorded to hold volume db", "web", "db", "db", "web")
 	refused("no disk is given for volume db", "web", "web")
 	refused("the group's volumes are: web, db", "web", "web", "db", "db", "mail", "copy")
 	refused("has 4096 bytes", "web", "web", "db", "small")

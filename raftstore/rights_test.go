@@ -19,7 +19,6 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -276,14 +275,6 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 
 	busy.commit("")
 
-	asked := make(chan error, 1)
-	go func() { asked <- e.ask(standby, open, e.take("standby")) }()
-	for len(asked) == 0 && backoff.Sleep(t.Context(), 100*time.Millisecond) == nil {
-		wantErr(t, e.ask(e.gw.cl, "Provider/Status", nil), nil)
-	}
-
-	wantErr(t, <-asked, rpc.ErrDenied) // its gateway is still running
-
 	wantErr(t, e.ask(e.gw.cl, "Provider/Status", &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Leaving: true}}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), rpc.ErrDenied)
 
@@ -295,6 +286,8 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 	}
 
 	wantErr(t, e.ask(busy.cl, open, sameFolder), rpc.ErrOwned)
+	wantErr(t, e.ask(standby, open, e.take("standby")), rpc.ErrDenied) // although it has no data, and the owner has stopped
+	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "standby"}), nil)
 	wantErr(t, e.ask(standby, open, e.take("standby")), nil)
 
 	for method, want := range map[string]error{

@@ -6,7 +6,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -72,19 +71,14 @@ func mayOpen(s *meta.State, c Call) error {
 		return err
 	case g.GatewayName == "" && g.Head.IsZero():
 		return nil // a recovery has kept only its point numbers, so it is like a new group
-	case g.Gateway.IsZero() && !r.GetReplace() && s.MayReplace(name, g.GatewayName):
-		return nil // recovered without an owner: the gateway that continues its history gets it
+	case g.GatewayName == "" && s.MayReplace(name, ""):
+		return nil // a recovery has lost the owner's name, so only a gateway with other data is known to be foreign
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
-	case !s.MayReplace(name, g.GatewayName):
-		return takeoverDenied(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
-	case restores(r) && partial(s, g):
-		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
-	case !s.HasNoWriter(g.ID) && c.Gone != g.GatewayName:
-		return &Taken{g.GatewayName, takeoverDenied(r, g, "gateway "+g.GatewayName+" is still running. Stop it, or hand the group over there")}
 	}
 
-	return nil
+	return fmt.Errorf("%w: %s cannot take over group %s, which was not granted to it; %s", denial(r), name, Title(g),
+		shell.Step("to allow that, run on a provider node", "weir group grant "+shell.Word(Title(g))+" --to "+shell.Word(name)))
 }
 
 // staysWithHolder reports whether the caller is a peer of a gateway that still protects the group's
@@ -111,29 +105,4 @@ func denial(r *rpc.OpenSessionRequest) error {
 		return rpc.ErrDenied
 	}
 	return rpc.ErrOwned
-}
-
-func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
-	return fmt.Errorf("%w: %s cannot take over group %s: %s; %s", denial(r), r.GetGatewayName(), Title(g), why,
-		shell.Step("or allow it at a provider with", "weir group grant "+shell.Word(Title(g))+" --to "+shell.Word(r.GetGatewayName())))
-}
-
-// partial reports whether the owner has the only complete copy of every volume. Other gateways
-// cannot check that themselves, because FilterReply hides the volumes.
-func partial(s *meta.State, g meta.Group) bool {
-	head := s.PointsOf(g.ID).Head()
-	c, err := head.Commit()
-	if err != nil {
-		return false // there is no point yet
-	}
-
-	inFirstSync := false
-	for _, v := range c.Volumes {
-		if !v.Partial {
-			return false
-		}
-		inFirstSync = inFirstSync || !ident.IsIncoming(v.Name)
-	}
-
-	return inFirstSync
 }

@@ -174,6 +174,7 @@ func (s *failbackSites) failOver(size int64) {
 	s.weir("gw1", "disk", "add", "v", "raw", disk, "--node", "p1")
 	s.weir("gw1", "wait", "v", "--timeout", "30m")
 	s.weir("p1", "failover", "gw1/main", "--force")
+	s.weir("p1", "group", "grant", "gw1/main", "--to", "gw2")
 	s.weir("gw2", "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 }
 

@@ -114,6 +114,7 @@ func TestDamagedStandbyDiskStaysAtItsSite(t *testing.T) {
 			s.loseHome()
 			s.flipBit(s.path("standby/ds.img"))
 			s.weir(s.p1, "failover gw1")
+			s.weir(s.p1, "group grant gw1/main --to gw2")
 			s.weir(s.gw2, "group restore --from gw1/main --disk", "ds="+s.path("standby/ds.img"))
 		},
 		"beside a disk that was written": func(s *sites) {
@@ -336,6 +337,7 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 		s := newSites(t)
 		content := s.beginFirstSync(adopt)
 		s.loseHome()
+		s.weir(s.p1, "group grant gw1/main --to gw2")
 		s.has(s.weir(s.gw2, "group restore --from gw1/main"), "volume new is left out")
 		s.holds(s.uri(s.gw2, "ds"), 1)
 		s.must(s.gw2.Stop())

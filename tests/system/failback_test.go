@@ -52,6 +52,7 @@ func TestFailback(t *testing.T) {
 
 	writeFile(t, disk, change(2, 5<<20), 5<<20) // the server runs on the disk
 	second := s.startGateway(t, ctx, "gw2")
+	s.grant(t, ctx, "gw2")
 	declined(t, ctx, second, 2, "group", "restore", "--from", "gw1/main", "--disk", "v="+filepath.Join(second.Data, "x"))
 	before := travelled(t, ctx, second)
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)

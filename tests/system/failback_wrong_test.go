@@ -26,6 +26,7 @@ func TestWrongHolder(t *testing.T) {
 	weir(t, ctx, first, "migrate", "start", "--handover")
 	weir(t, ctx, first, "migrate", "cutover")
 	second, third := s.startGateway(t, ctx, "gw2"), s.startGateway(t, ctx, "gw3", "--volume", "v:16M")
+	s.grant(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	write(t, third, pattern(3, 1<<20), 0)
 	weir(t, ctx, third, "wait", "v")
@@ -51,6 +52,7 @@ func TestHandoverRepeated(t *testing.T) {
 	weir(t, ctx, first, "migrate", "start", "--handover")
 	weir(t, ctx, first, "migrate", "cutover")
 	second := s.startGateway(t, ctx, "gw2")
+	s.grant(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 
 	if err := first.Kill(); err != nil {
@@ -110,6 +112,7 @@ func TestReturnComesTooLate(t *testing.T) {
 	}
 
 	second := s.startGateway(t, ctx, "gw2")
+	s.grant(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	path := filepath.Join(first.Data, "gateway.json")
 	b, err := os.ReadFile(path)

@@ -68,6 +68,7 @@ func TestFetchIsCompressed(t *testing.T) {
 				t.Fatal(err)
 			}
 
+			s.grant(t, ctx, "gw2")
 			measure(s.startGateway(t, ctx, "gw2"), "group", "restore", "--from", "gw1/main")
 		})
 	}

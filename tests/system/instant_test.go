@@ -49,6 +49,12 @@ func (s *site) startGateway(t *testing.T, ctx context.Context, name string, flag
 	return start(t, ctx, s.spec(name, append(args, flags...)))
 }
 
+// grant lets a gateway take over the group gw1/main.
+func (s *site) grant(t *testing.T, ctx context.Context, gateway string) {
+	t.Helper()
+	weir(t, ctx, s.provider, "group", "grant", "gw1/main", "--to", gateway)
+}
+
 // TestInstantCutover cuts a volume over to a clone at the provider while a host keeps writing. The
 // clone is written to before its disk is filled. An attempt that cannot serve the clone leaves
 // nothing behind. Finally QEMU switches to the plain disk during writes, and the clone is deleted.

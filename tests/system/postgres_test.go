@@ -113,6 +113,7 @@ func TestPostgresReturns(t *testing.T) {
 	weir(t, ctx, first, "migrate", "cutover")
 	stage("a server was moved under load")
 	second := s.startGateway(t, ctx, "gw2")
+	s.grant(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 	there := postgresUnderLoad(t, ctx, image, second)
 	stage("it works at the other gateway")

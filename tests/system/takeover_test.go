@@ -193,6 +193,7 @@ func TestTakeover(t *testing.T) {
 	testenv.Eventually(t, "the gateway stands still", func() error { return stopped(first.PID()) })
 
 	second := p.start(t, ctx, "gw2")
+	weir(t, ctx, p.nodes["p1"], "group", "grant", "gw1/main", "--to", "gw2")
 	out := weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	t.Logf("restored:\n%s", out)
 	lap("restore on the second gateway")

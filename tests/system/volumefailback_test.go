@@ -103,6 +103,7 @@ func (s *servedSites) failOver() (outdated []byte) {
 	s.must(s.gateway.Kill())
 	s.provider = start(s.t, s.ctx, s.provider.Spec)
 	s.weir(s.provider, "failover", "gw1/main", "--force")
+	s.weir(s.provider, "group", "grant", "gw1/main", "--to", "gw2")
 
 	restore := []string{"group", "restore", "--from", "gw1/main"}
 	for name := range s.model {
