@@ -33,6 +33,10 @@ func testConfig(t testing.TB) config.Config {
 	c.Admin, c.NBD, c.ISCSI, c.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	c.LogBudget = 256 << 20
 	c.Epoch = config.Duration(100 * time.Millisecond)
+
+	// Most tests delete history, and put disks into temporary directories.
+	c.MinimumDays = 0
+	c.DiskPlaces = []string{"anywhere"}
 	return c
 }
 

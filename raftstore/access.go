@@ -120,6 +120,10 @@ func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 	return n.services.status.Describe(ctx, meta.Subject{}, nil)
 }
 
+// NamePlace tells the node that its own administrator has chosen a place for a disk of a group, so
+// that Options.Unlisted does not apply. Call it before the disk is added.
+func (n *Node) NamePlace(group ident.GroupID, place string) { n.store.NamePlace(group, place) }
+
 // IndexErr returns an error with advice if the snapshot index was found to be damaged while the
 // node was running.
 func (n *Node) IndexErr() error { return n.store.Copies.IndexErr() }

@@ -63,10 +63,11 @@ type Options struct {
 	Bootstrap bool     // create a new cluster if the data directory has none yet
 	Join      []string // HOST:PORT of members, used to join and to find the cluster after all addresses have changed
 
-	ReplicationFactor int   // for a cluster created here; default 3
-	KeepLast          int   // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
-	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
-	ReserveBytes      int64 // free space at which new packs are refused (see package reserve); 0: no reserve at all
+	ReplicationFactor int    // for a cluster created here; default 3
+	KeepLast          int    // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
+	MinimumDays       uint32 // minimum retention of a cluster created here; 0: none
+	PackBytesMax      int64  // limit of the wire packs kept here; 0: none
+	ReserveBytes      int64  // free space at which new packs are refused (see package reserve); 0: no reserve at all
 
 	Revocations []byte // Node.Revocations from a restored backup; these certificates are refused from the start
 
@@ -91,6 +92,8 @@ type Options struct {
 	DiskPlace func(path string) error
 	// DiskPlaces are the locations that the node's administrator allows for standby disks.
 	DiskPlaces disk.Allowlist
+	// Unlisted limits the locations if the administrator has listed none. It may be nil.
+	Unlisted *UnlistedPlaces
 
 	Now    func() time.Time // the wall clock, for stored times; default time.Now
 	Logger *slog.Logger     // default: discard
@@ -109,6 +112,9 @@ type Options struct {
 	coldAfter      time.Duration // default replica.DefaultColdAfter
 	raftStall      time.Duration // default port.RaftStallMax
 }
+
+// UnlistedPlaces says where a node without a list of places writes disks.
+type UnlistedPlaces = store.UnlistedPlaces
 
 func (o *Options) complete() error {
 	switch {

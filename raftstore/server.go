@@ -57,7 +57,7 @@ func (n *Node) newServices() (s services) {
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.points.Now = o.Now
 	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, st, n.log)
-	s.clones = clones.New(n.raft, n.peers, o.Clones, st.Claims)
+	s.clones = clones.New(n.raft, n.peers, o.Clones, st)
 	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts, n.opt.Now)
 	return s
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/raftstore/meta"
 )
 
 // Off is the address that disables a listener.
@@ -73,13 +74,15 @@ type Config struct {
 	Replicas  int    `yaml:"replicas" for:"provider up"`  // replication factor of a cluster created here; 0: the default
 	KeepLast  int    `yaml:"keep_last" for:"provider up"` // unnamed recovery points that a new group keeps; 0: the default, -1: all
 
+	MinimumDays int `yaml:"minimum_days" for:"provider up"` // minimum retention of a cluster created here; 0: none
+
 	ScrubEvery Duration `yaml:"scrub_every"` // time between automatic scrubs; 0: never
 
 	Encryption Encryption `yaml:"encryption" for:"provider up"` // of packs at rest
 	Lending    string     `yaml:"lending"`                      // scope of deduplication: cluster, gateway or off
 	S3         S3         `yaml:"s3" for:"provider up"`         // bucket for store packs
 
-	DiskPlaces []string `yaml:"disk_places,omitempty" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; nil: any
+	DiskPlaces []string `yaml:"disk_places,omitempty" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; nil: the default
 
 	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT or unix:/PATH at which a provider serves its clones
 	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // HOST:PORT of the same over iSCSI
@@ -120,6 +123,7 @@ func Default() Config {
 		LogBudget:   4 << 30,
 		Replication: true,
 		Writes:      WritesStable,
+		MinimumDays: api.DefaultMinimumDays,
 		ServeNBD:    Off,
 		ServeISCSI:  Off,
 		Lending:     "cluster",
@@ -289,6 +293,10 @@ func (c *Config) check() error {
 
 	if !slices.Contains([]string{"auto", "on", "off"}, c.AdminTLS) {
 		errs = append(errs, in(fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS), "admin_tls"))
+	}
+
+	if c.MinimumDays < 0 || c.MinimumDays > meta.MaxLockDays {
+		errs = append(errs, in(fmt.Errorf("minimum_days is %d, want 0 to %d", c.MinimumDays, meta.MaxLockDays), "minimum_days"))
 	}
 
 	errs = append(errs, in(checkDedupScope(c.Lending), "lending"))

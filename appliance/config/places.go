@@ -4,12 +4,19 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// DiskAllowlist returns the locations in which this node may keep standby disks.
+// DefaultStandby is the standby directory of a node that has no other setting.
+const DefaultStandby = "/srv/standby"
+
+// AllowsDisksAnywhere reports whether gateways may choose any location for a standby disk.
+func (c *Config) AllowsDisksAnywhere() bool { return slices.Contains(c.DiskPlaces, disk.Anywhere) }
+
+// DiskAllowlist returns the locations that the setting disk_places allows.
 func (c *Config) DiskAllowlist() (disk.Allowlist, error) {
 	p, err := disk.ParseAllowlist(c.DiskPlaces)
 	if err != nil {

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,12 +53,9 @@ func (m Member) Join(ctx context.Context, join JoinFunc, t enroll.Token, replace
 	return g.saveNodes(g.Data, t.Addresses)
 }
 
-// PrepareSite gives a new cluster its minimum retention, and puts a gateway into the site of the
-// node that runs in data.
+// PrepareSite puts a gateway into the site of the node that runs in data.
 func PrepareSite(ctx context.Context, data, nodeName, gatewayName string) error {
 	return atNode(ctx, data, func(ctx context.Context, node *client.Client) error {
-		retentionErr := ensureMinimumRetention(ctx, node)
-		siteErr := addToSite(ctx, node, nodeName, gatewayName)
-		return cmp.Or(retentionErr, siteErr)
+		return addToSite(ctx, node, nodeName, gatewayName)
 	})
 }

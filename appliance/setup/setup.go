@@ -25,7 +25,7 @@ import (
 // The default directories. They lie outside /var/lib/weir, which QEMU cannot enter.
 const (
 	DefaultScratch = "/var/lib/weir-scratch"
-	DefaultStandby = "/srv/standby"
+	DefaultStandby = config.DefaultStandby
 )
 
 const (
@@ -212,7 +212,6 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	}
 
 	if node.identity == nil || node.Bootstrap && gateway.exists && gateway.identity == nil { // the first set-up, which may have been interrupted
-		p.setMinimumRetention()
 		p.setStandbyDirectory()
 	}
 
@@ -325,8 +324,8 @@ func (p *planner) configureScratch() error {
 
 func (p *planner) configureNode() error {
 	n := p.node
-	if n.exists && n.DiskPlaces == nil {
-		return api.Advise(fmt.Errorf("%w: gateways may choose any path for a standby disk on this node, so it is unsafe to give the node more rights", api.ErrConflict),
+	if n.exists && (n.DiskPlaces == nil || n.AllowsDisksAnywhere()) {
+		return api.Advise(fmt.Errorf("%w: the node's sandbox must name the places of its standby disks, and its settings do not list them", api.ErrConflict),
 			"list the directories and devices of its standby disks as disk_places in %s, and repeat the command", n.role.ConfigFile())
 	}
 

@@ -30,7 +30,7 @@ var stateFileName = regexp.MustCompile(`(?i)\.weir(\.tmp|-saved-[0-9t.]+)?[. ]*$
 // usable.
 func refuseStateFile(path string) error {
 	target, _ := filepath.EvalSymlinks(path) // "" if there is no such file
-	if (stateFileName.MatchString(filepath.Clean(path)) || stateFileName.MatchString(target)) && !wasWritten(path) {
+	if (stateFileName.MatchString(filepath.Clean(path)) || stateFileName.MatchString(target)) && !WasWritten(path) {
 		return fmt.Errorf("%w: the name %s is reserved for the state file of a standby disk; choose a name that does not end in .weir", ErrPlace, path)
 	}
 	return nil
@@ -44,7 +44,7 @@ func refuseNonImage(s Spec) error {
 	}
 
 	info, err := os.Stat(s.Place)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || wasWritten(s.Place) {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || WasWritten(s.Place) {
 		return nil // opening the file reports any problem
 	}
 
@@ -66,9 +66,9 @@ func refuseNonImage(s Spec) error {
 	return nil
 }
 
-// wasWritten reports whether a point was ever written to a file. The mere presence of a sidecar
+// WasWritten reports whether a point was ever written to a file. The mere presence of a sidecar
 // does not prove that, because policy Refuse also leaves one next to a file that it rejects.
-func wasWritten(path string) bool {
+func WasWritten(path string) bool {
 	side, err := loadSidecar(vfs.Default, path+".weir")
 	return err == nil && side != nil && (side.Phase != phaseConflict || side.From.Known)
 }

@@ -19,6 +19,9 @@ var ErrPlace = errors.New("not a place for disks")
 // noPlaces, as the only entry of the list, means that the node allows no disks.
 const noPlaces = "off"
 
+// Anywhere, as the only entry of the list, leaves the choice of all locations to the gateways.
+const Anywhere = "anywhere"
+
 // WholeDisks, as an entry of the list, allows the names in /dev/disk/by-id of the whole disks that
 // the operating system does not use. Listing that directory instead would also allow the unmounted
 // partitions of the system's disk. It has the form of a path, so that a node still starts after a
@@ -37,9 +40,13 @@ type Allowlist struct {
 	root       string // the prefix of /sys, /dev and /proc; empty except in tests
 }
 
-// ParseAllowlist reads a list of absolute paths, NBD URIs and WholeDisks, or the one word "off". A
-// nil list means that no list is configured. An empty one allows nothing, like "off".
+// ParseAllowlist reads a list of absolute paths, NBD URIs and WholeDisks, or the one word "off" or
+// Anywhere. A nil list gives the zero Allowlist, like Anywhere. An empty one allows nothing, like
+// "off".
 func ParseAllowlist(list []string) (Allowlist, error) {
+	if slices.Equal(list, []string{Anywhere}) {
+		return Allowlist{}, nil
+	}
 	if list != nil && len(list) == 0 {
 		list = []string{noPlaces}
 	}
@@ -59,7 +66,7 @@ func ParseAllowlist(list []string) (Allowlist, error) {
 			}
 			p.servers = append(p.servers, server)
 		default:
-			return Allowlist{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, noPlaces)
+			return Allowlist{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s or %s", entry, noPlaces, Anywhere)
 		}
 	}
 

@@ -119,7 +119,7 @@ func FuzzParsePlaces(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, entry string) {
-		if p, err := ParseAllowlist([]string{entry}); err == nil && (p.Allow(Spec{Kind: NBD, Place: entry}) == nil) != (len(p.servers) == 1) {
+		if p, err := ParseAllowlist([]string{entry}); err == nil && entry != Anywhere && (p.Allow(Spec{Kind: NBD, Place: entry}) == nil) != (len(p.servers) == 1) {
 			t.Errorf("%q is not what it lists", entry)
 		}
 	})

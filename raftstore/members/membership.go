@@ -223,7 +223,16 @@ func (ms *Membership) InitCluster() error {
 	if len(ms.raft.Nodes()) > 1 {
 		return nil // the others have to report first
 	}
-	return ms.levels.upgrade(automaticLevel)
+	if err := ms.levels.upgrade(automaticLevel); err != nil {
+		return err
+	}
+
+	// The leader serves no gateway before this returns, so no group is ever without the minimum.
+	if ms.opt.MinimumDays == 0 || !consensus.View(ms.raft, (*meta.State).AwaitsMinimum) {
+		return nil
+	}
+	_, err := ms.raft.Propose(&meta.SetMinimumRetention{Days: ms.opt.MinimumDays})
+	return err
 }
 
 // Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the

@@ -21,6 +21,7 @@ type Options struct {
 	TLS               *tls.Config
 	Join              []string
 	ReplicationFactor int
+	MinimumDays       uint32
 	KeepLast          int
 	KeepLastSet       bool // KeepLast was set explicitly
 	VoterGoneAfter    time.Duration

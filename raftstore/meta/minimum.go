@@ -28,6 +28,12 @@ func (m *minimumRetention) code(c *coder) {
 // MinimumDays returns the minimum retention of all groups, or 0 if there is none.
 func (s *State) MinimumDays() uint32 { return s.minimum.days }
 
+// AwaitsMinimum reports whether the cluster is new: it has never had a group, and nobody has chosen
+// a minimum retention.
+func (s *State) AwaitsMinimum() bool {
+	return s.minimum.version == 0 && len(s.groups) == 0 && len(s.deleted) == 0
+}
+
 // SetMinimumRetention sets the minimum retention of all present and future groups. A longer one
 // also locks points of the past days.
 type SetMinimumRetention struct {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -32,6 +34,37 @@ type Spec struct {
 	Env    []string // added to the environment of this process
 
 	MayFail bool // the process counts as ready even if its health state is "failed"
+
+	// SafeDefaults leaves a new node with its minimum retention and its limits on the places of
+	// disks. Without it, the test may delete history and put disks anywhere.
+	SafeDefaults bool
+}
+
+// lenientFlags returns the flags that turn off the defaults which SafeDefaults keeps, unless the
+// test has settings of its own for them. Earlier releases have neither the defaults nor the flags.
+func (s Spec) lenientFlags() (flags []string) {
+	command := append([]string{s.Binary}, s.Args...) // weir may be an argument of a wrapper
+	role := slices.IndexFunc(command, func(word string) bool { return word == "provider" || word == "up" })
+	if s.SafeDefaults || role < 1 || strings.Contains(command[role-1], "/build/releases/") {
+		return nil
+	}
+
+	settings := strings.Join(command, " ")
+	if i := slices.Index(command, "--config"); i >= 0 {
+		file, _ := os.ReadFile(command[i+1]) // the daemon reports an error
+		settings += string(file)
+	}
+
+	if command[role] == "up" && !strings.Contains(settings, "listen") { // it has neither default
+		return nil
+	}
+	if !strings.Contains(settings, "minimum-days") && !strings.Contains(settings, "minimum_days") {
+		flags = append(flags, "--minimum-days", "0")
+	}
+	if !strings.Contains(settings, "disk-places") && !strings.Contains(settings, "disk_places") {
+		flags = append(flags, "--disk-places", "anywhere")
+	}
+	return flags
 }
 
 // Daemon is a running weir process.
@@ -74,7 +107,7 @@ func (s Spec) Launch() (*Daemon, error) {
 	defer func() { _ = log.Close() }()
 
 	d := &Daemon{Spec: s, exited: make(chan struct{})}
-	d.cmd = exec.Command(s.Binary, append(append([]string{}, s.Args...), "--data", s.Data)...)
+	d.cmd = exec.Command(s.Binary, slices.Concat(s.Args, s.lenientFlags(), []string{"--data", s.Data})...)
 	d.cmd.Env = append(os.Environ(), s.Env...)
 	d.cmd.Stdout, d.cmd.Stderr = log, log
 

@@ -147,7 +147,7 @@ func TestLifeOfAPlan(t *testing.T) {
 	s := startPlanSites(t)
 	s.expect(t, s.node, "recovery list", 0, "in no plan: gw/m0, gw/m1")
 	draft := s.expect(t, s.node, "recovery new shop --gateway gw", 0)
-	s.expect(t, s.node, "recovery set "+s.file(t, "draft.yaml", draft), 0, "plan shop is ready", "gw/m1 has no checks", "has no setting disk_places")
+	s.expect(t, s.node, "recovery set "+s.file(t, "draft.yaml", draft), 0, "plan shop is ready", "gw/m1 has no checks", "has the setting disk_places: anywhere")
 	s.expect(t, s.node, "recovery set "+s.file(t, "bad.yaml", "name: shop\nsteps:\n- gw/m0\n- gw/m2\n"), 2, "line 4", "stays in force")
 	s.expect(t, s.node, "recovery set "+s.file(t, "second.yaml", "name: second\nsteps: [gw/m0]\n"), 2, "already in plan shop")
 

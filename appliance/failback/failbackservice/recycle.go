@@ -134,8 +134,18 @@ func (n nodeTasks) addDisk(ctx context.Context, o failback.Order, spec *rpc.Disk
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
+
+	// A failover to an earlier point may have created the file wherever the administrator has said.
+	group, err := rpc.ToGroup(spec.GetGroup())
+	if err != nil {
+		return err
+	}
+	if node := n.Cluster.LocalNode; node != nil {
+		node.NamePlace(group, spec.GetPlace())
+	}
+
 	spec.Id, spec.Policy = id[:], string(policy)
-	_, err := n.Cluster.Calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: spec})
+	_, err = n.Cluster.Calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: spec})
 	return apierr.FromCluster(err)
 }
 

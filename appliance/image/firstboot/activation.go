@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/setup"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
@@ -93,10 +92,7 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 	if err := m.apply(ctx, s); err != nil {
 		return result, err
 	}
-	if err := (durable.Files{}).MkdirAll(m.standbyDir()); err != nil {
-		return result, err
-	}
-	if err := m.Own(m.standbyDir()); err != nil {
+	if err := m.createStandbyDir(); err != nil {
 		return result, err
 	}
 	if err := a.switchAddresses(ctx, p); err != nil {

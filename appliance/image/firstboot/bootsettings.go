@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // trialSettingsPath holds later boot settings from the boot until ConfirmBootSettings.
@@ -17,6 +20,14 @@ func (m *Machine) applyBootSettings(ctx context.Context, boot *Settings, onTrial
 	if err := m.checkRoles(boot); err != nil {
 		return fmt.Errorf("boot settings of instance %q: %w", boot.Instance, err)
 	}
+
+	// Only a new node gets the list, because an existing one may have disks elsewhere.
+	if !onTrial && len(boot.backups) == 0 {
+		if err := m.offerDisks(boot); err != nil {
+			return err
+		}
+	}
+
 	if err := m.apply(ctx, boot); err != nil {
 		return err
 	}
@@ -32,6 +43,20 @@ func (m *Machine) applyBootSettings(ctx context.Context, boot *Settings, onTrial
 		return err
 	}
 	return m.writeRunFile(trialSettingsPath, text)
+}
+
+// offerDisks gives a node without the setting disk_places the places that the set-up page gives it,
+// so that it offers the attached disks too.
+func (m *Machine) offerDisks(s *Settings) error {
+	if !slices.Contains(s.roles(), roleProvider) {
+		return nil
+	}
+	if cfg, err := m.configOf(s, roleProvider); err != nil || cfg.DiskPlaces != nil {
+		return err
+	}
+
+	s.setKey(roleProvider, "disk_places", sequence(disk.WholeDisks, m.standbyDir()))
+	return m.createStandbyDir()
 }
 
 // ConfirmBootSettings waits for the roles of later boot settings, if Setup has applied any. If the

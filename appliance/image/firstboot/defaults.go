@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstor/weir/intercept/durable"
+
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirstor/weir/admin/api"
@@ -45,6 +47,13 @@ func (s *Settings) choice() api.ApplianceRole {
 
 // standbyDir is the directory for standby disks that are files.
 func (m *Machine) standbyDir() string { return filepath.Join(m.data(), "standby") }
+
+func (m *Machine) createStandbyDir() error {
+	if err := (durable.Files{}).MkdirAll(m.standbyDir()); err != nil {
+		return err
+	}
+	return m.Own(m.standbyDir())
+}
 
 // everywhere returns a listen address for all cards. It includes IPv6 only if the client of the
 // set-up needs that.

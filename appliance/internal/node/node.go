@@ -71,10 +71,23 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Bootstrap:         s.proc.Config.Bootstrap,
 		ReplicationFactor: s.proc.Config.Replicas,
 		KeepLast:          s.proc.Config.KeepLast,
+		MinimumDays:       uint32(s.proc.Config.MinimumDays),
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
 		Now:               s.proc.Clock.Now,
 		Logger:            s.proc.Log.With("component", "provider"),
+	}
+
+	if s.proc.Config.DiskPlaces == nil {
+		data, err := filepath.Abs(s.proc.Config.Data)
+		if err != nil {
+			return err
+		}
+		besideData := filepath.Join(filepath.Dir(data), "standby") // where an appliance has it
+		opt.Unlisted = &raftstore.UnlistedPlaces{Directories: []string{besideData, config.DefaultStandby}}
+		if s.proc.Role == api.RoleAll {
+			opt.Unlisted.OwnGateway = s.proc.CertName
+		}
 	}
 
 	if s.proc.Config.Join != "" {
@@ -200,6 +213,7 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 	}
 
 	opt.Listen, opt.Advertise, opt.ReplicationFactor = privateListen, "", 1
+	opt.MinimumDays = 0 // it guards a node against gateways on other computers, and none can join
 	return nil
 }
 

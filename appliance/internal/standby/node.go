@@ -54,6 +54,10 @@ func (s *DiskManager) addAtNode(ctx context.Context, in api.DiskAdd) (out api.Di
 		return out, err
 	}
 
+	if d.Node == s.proc.CertName {
+		c.LocalNode.NamePlace(id, d.Place)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
 

@@ -288,8 +288,8 @@ func (s *Service) checkNode(f *findings, p api.RecoveryPlan) {
 		f.AddProblem(fmt.Sprintf("Node %s serves no clones, which drills and failovers to an earlier point need", s.node()),
 			"Give it the setting serve_nbd, such as 127.0.0.1:10810.")
 	}
-	if s.proc.Config.DiskPlaces == nil {
-		f.warn("Node %s has no setting disk_places, so a gateway can choose any file or device there as a standby disk. Limit them, as in disk_places: [/srv/standby].", s.node())
+	if s.proc.Config.AllowsDisksAnywhere() {
+		f.warn("Node %s has the setting disk_places: anywhere, so a gateway can choose any file or device there as a standby disk. Remove it, or list the places.", s.node())
 	}
 	if available := s.cloneSpace().Available(); available < p.DrillSpace && !onlyServes {
 		f.warn("A drill may write %s, and the node's data directory has %s free above its reserve. Set a smaller drill_space.", humanize.IBytes(uint64(p.DrillSpace)), humanize.IBytes(uint64(available)))

@@ -1,6 +1,7 @@
 package clones
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -22,12 +25,12 @@ type Service struct {
 	raft   *consensus.Server
 	peers  *port.Peers
 	server Server
-	claims *store.Claims
+	store  *store.Store
 }
 
 // New returns a Service. server is nil if this node serves no clones.
-func New(raft *consensus.Server, peers *port.Peers, server Server, claims *store.Claims) *Service {
-	return &Service{raft: raft, peers: peers, server: server, claims: claims}
+func New(raft *consensus.Server, peers *port.Peers, server Server, st *store.Store) *Service {
+	return &Service{raft: raft, peers: peers, server: server, store: st}
 }
 
 // Server serves writable clones of points at this node.
@@ -69,18 +72,10 @@ func (s *Service) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rp
 	return atNode(ctx, s, r, s.serveHere, rpc.ClonesClient.ServeClone)
 }
 
-// serveHere serves a clone unless one of its places belongs to another gateway, and claims the
+// serveHere serves a clone unless the group's gateway may not use one of its places, and claims the
 // places.
 func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
-	if r.GetPoint() == nil { // a dry run, which names no group
-		return server.ServeClone(ctx, r)
-	}
-
-	group, err := rpc.ToGroup(r.GetPoint().GetGroup())
-	if err != nil {
-		return nil, err
-	}
-
+	var group ident.GroupID
 	eachPlace := func(do func(disk.Spec) error) (err error) {
 		for _, place := range r.GetPlaces() {
 			if place != "" {
@@ -91,15 +86,28 @@ func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeClon
 		return err
 	}
 
-	if err := eachPlace(s.claims.Check); err != nil {
-		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	var refusal error
+	if r.GetPoint() != nil {
+		var err error
+		if group, err = rpc.ToGroup(r.GetPoint().GetGroup()); err != nil {
+			return nil, err
+		}
+		gateway, _ := s.store.OwnerOf(group)
+		refusal = eachPlace(func(spec disk.Spec) error {
+			return cmp.Or(s.store.CheckUnlisted(spec, gateway), s.store.Claims.Check(spec))
+		})
+	} else if who := port.Caller(ctx); who.Role == rights.Gateway { // a dry run, which names no group
+		refusal = eachPlace(func(spec disk.Spec) error { return s.store.CheckUnlisted(spec, who.Name) })
+	}
+	if refusal != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, refusal)
 	}
 
 	clone, err := server.ServeClone(ctx, r)
-	if err != nil || r.GetCheck() {
+	if err != nil || r.GetCheck() || r.GetPoint() == nil {
 		return clone, err
 	}
-	return clone, eachPlace(s.claims.Record)
+	return clone, eachPlace(s.store.Claims.Record)
 }
 
 // FindClone implements rpc.ClonesServer.

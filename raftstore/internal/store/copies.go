@@ -129,6 +129,11 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	if err := s.allowPlace(st); err != nil {
 		return nil, false, err
 	}
+	gateway, _ := s.OwnerOf(st.Group)
+	if err := s.CheckUnlisted(st, gateway); err != nil {
+		return nil, false, err
+	}
+
 	if b, created, err = disk.OpenBacking(ctx, st, isNew); err != nil {
 		return nil, false, err
 	}
@@ -157,6 +162,12 @@ func (s *Store) InspectPlace(st disk.Spec) *rpc.Place {
 	if s.allowPlace(st) != nil {
 		return nil
 	}
+
+	// Only a node can ask without a group, as it does to try a new standby directory.
+	if gateway, known := s.OwnerOf(st.Group); known && s.CheckUnlisted(st, gateway) != nil {
+		return nil
+	}
+
 	left, _ := replica.LeftDisk(s.folder.Path("replica"), st.Volume) // without the record, the sidecar decides
 	use, allocated := disk.Inspect(st, left)
 	place := &rpc.Place{Use: uint32(use), Allocated: allocated}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -35,6 +36,7 @@ type Options struct {
 	Encryption   Encryption
 	DiskPlace    func(path string) error
 	DiskPlaces   disk.Allowlist
+	Unlisted     *UnlistedPlaces // nil: only DiskPlaces applies
 	Logger       *slog.Logger
 }
 
@@ -47,6 +49,7 @@ type Store struct {
 	bucket *cloud.Bucket // nil: no bucket is configured
 	opt    Options
 	folder *consensus.DataDir
+	named  sync.Map // the keys are of type namedPlace
 
 	Keys    *keys.Ring // nil: this node has never encrypted anything
 	Packs   *packs.Store

@@ -62,7 +62,7 @@ func (f *daemonFlags) gateway(c *cobra.Command) {
 }
 
 func (f *daemonFlags) placesFlag(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` where standby disks are allowed: a directory, device or NBD URI; may be repeated; off allows none (default: anywhere)")
+	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` where standby disks are allowed: a directory, device or NBD URI; may be repeated; off allows none, and anywhere all (default: the standby directory, and places named at the node)")
 }
 
 // config merges the defaults, the configuration file and the flags, in rising order of precedence.
@@ -83,30 +83,31 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		"admin-tls-cert": func() { cfg.AdminTLSCert = f.flags.AdminTLSCert },
 		"admin-tls-key":  func() { cfg.AdminTLSKey = f.flags.AdminTLSKey },
 
-		"memory":      func() { cfg.Memory = f.flags.Memory },
-		"certs":       func() { cfg.Certs = f.flags.Certs },
-		"name":        func() { cfg.Name = f.flags.Name },
-		"epoch":       func() { cfg.Epoch = f.flags.Epoch },
-		"epoch-bytes": func() { cfg.EpochBytes = f.flags.EpochBytes },
-		"log-budget":  func() { cfg.LogBudget = f.flags.LogBudget },
-		"replication": func() { cfg.Replication = f.flags.Replication },
-		"writes":      func() { cfg.Writes = f.flags.Writes },
-		"limit":       func() { cfg.Limit = f.flags.Limit },
-		"limit-zone":  func() { cfg.LimitZone = f.flags.LimitZone },
-		"providers":   func() { cfg.Providers = f.flags.Providers },
-		"takeover":    func() { cfg.Takeover = f.flags.Takeover },
-		"listen":      func() { cfg.Listen = f.flags.Listen },
-		"advertise":   func() { cfg.Advertise = f.flags.Advertise },
-		"bootstrap":   func() { cfg.Bootstrap = f.flags.Bootstrap },
-		"join":        func() { cfg.Join = f.flags.Join },
-		"replicas":    func() { cfg.Replicas = f.flags.Replicas },
-		"keep-last":   func() { cfg.KeepLast = f.flags.KeepLast },
-		"scrub-every": func() { cfg.ScrubEvery = f.flags.ScrubEvery },
-		"lending":     func() { cfg.Lending = f.flags.Lending },
-		"proxies":     func() { cfg.Proxies = f.flags.Proxies },
-		"disk-places": func() { cfg.DiskPlaces = f.flags.DiskPlaces },
-		"serve-nbd":   func() { cfg.ServeNBD = f.flags.ServeNBD },
-		"serve-iscsi": func() { cfg.ServeISCSI = f.flags.ServeISCSI },
+		"memory":       func() { cfg.Memory = f.flags.Memory },
+		"certs":        func() { cfg.Certs = f.flags.Certs },
+		"name":         func() { cfg.Name = f.flags.Name },
+		"epoch":        func() { cfg.Epoch = f.flags.Epoch },
+		"epoch-bytes":  func() { cfg.EpochBytes = f.flags.EpochBytes },
+		"log-budget":   func() { cfg.LogBudget = f.flags.LogBudget },
+		"replication":  func() { cfg.Replication = f.flags.Replication },
+		"writes":       func() { cfg.Writes = f.flags.Writes },
+		"limit":        func() { cfg.Limit = f.flags.Limit },
+		"limit-zone":   func() { cfg.LimitZone = f.flags.LimitZone },
+		"providers":    func() { cfg.Providers = f.flags.Providers },
+		"takeover":     func() { cfg.Takeover = f.flags.Takeover },
+		"listen":       func() { cfg.Listen = f.flags.Listen },
+		"advertise":    func() { cfg.Advertise = f.flags.Advertise },
+		"bootstrap":    func() { cfg.Bootstrap = f.flags.Bootstrap },
+		"join":         func() { cfg.Join = f.flags.Join },
+		"replicas":     func() { cfg.Replicas = f.flags.Replicas },
+		"keep-last":    func() { cfg.KeepLast = f.flags.KeepLast },
+		"minimum-days": func() { cfg.MinimumDays = f.flags.MinimumDays },
+		"scrub-every":  func() { cfg.ScrubEvery = f.flags.ScrubEvery },
+		"lending":      func() { cfg.Lending = f.flags.Lending },
+		"proxies":      func() { cfg.Proxies = f.flags.Proxies },
+		"disk-places":  func() { cfg.DiskPlaces = f.flags.DiskPlaces },
+		"serve-nbd":    func() { cfg.ServeNBD = f.flags.ServeNBD },
+		"serve-iscsi":  func() { cfg.ServeISCSI = f.flags.ServeISCSI },
 	} {
 		if given(name) {
 			set()
@@ -231,6 +232,7 @@ func UpCommand() *cobra.Command {
 	f.bucket(c)
 	f.scrubFlag(c)
 	f.placesFlag(c)
+	f.minimumFlag(c)
 	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other nodes and gateways can join (default: none can)")
 	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
 	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "number of replicas of each group once other nodes have joined; 0 means the default, 3")
@@ -289,6 +291,7 @@ func ProviderCommand() *cobra.Command {
 	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "number of unnamed recovery points to keep for a new group; 0 means the default rule, and -1 all")
 	f.scrubFlag(c)
 	f.placesFlag(c)
+	f.minimumFlag(c)
 	f.nbdTLS(c)
 	c.AddCommand(keysCommand(), indexCommand(), recoverCommand())
 	return c
@@ -296,6 +299,10 @@ func ProviderCommand() *cobra.Command {
 
 func (f *daemonFlags) lendingFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "deduplicate against data that the provider already has from the whole `cluster`, from the same gateway, or off")
+}
+
+func (f *daemonFlags) minimumFlag(c *cobra.Command) {
+	c.Flags().IntVar(&f.flags.MinimumDays, "minimum-days", f.flags.MinimumDays, "minimum retention in `DAYS` of a new cluster that other computers can join; 0 means none")
 }
 
 func (f *daemonFlags) scrubFlag(c *cobra.Command) {
