@@ -21,6 +21,11 @@ type EncryptionOlder struct {
 	Command  []string `yaml:"command"`
 }
 
+// Undecided reports whether there is neither a key nor the explicit choice of unencrypted packs.
+func (e *Encryption) Undecided() bool {
+	return e.KeyFile == "" && len(e.Command) == 0 && bool(e.NewPacks)
+}
+
 func (e *Encryption) check() error {
 	switch {
 	case e.KeyFile != "" && len(e.Command) > 0:

@@ -23,7 +23,7 @@ import (
 func bucketSettings(t *testing.T, s *buckettest.Server) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "provider.yaml")
-	text := fmt.Sprintf("s3:\n  url: %s\n  credentials: %s\n  lift_after: 1s\n  cache: 64M\n", s.URL(), s.Keys())
+	text := fmt.Sprintf("encryption: {new_packs: off}\ns3:\n  url: %s\n  credentials: %s\n  lift_after: 1s\n  cache: 64M\n", s.URL(), s.Keys())
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -78,6 +78,8 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Logger:            s.proc.Log.With("component", "provider"),
 	}
 
+	opt.Bucket.Undecided = s.proc.Config.Encryption.Undecided()
+
 	if s.proc.Config.DiskPlaces == nil {
 		data, err := filepath.Abs(s.proc.Config.Data)
 		if err != nil {

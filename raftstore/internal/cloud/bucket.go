@@ -44,6 +44,10 @@ type Config struct {
 	LiftAfter    time.Duration // how long a store pack that is not full waits before upload; default 1 min
 	LocalMax     int64         // bytes of content that may wait for upload on a node; default 8 GiB
 
+	// Undecided means that the node has no key, and nobody has chosen to store plain data. The node
+	// then uses only a bucket in which the cluster has objects already.
+	Undecided bool
+
 	Client         bucket.Client // replaces the S3 client in tests
 	OrphanAge      time.Duration // default 24 h; set only by tests
 	OrphanInterval time.Duration // default 1 h; set only by tests
@@ -200,6 +204,10 @@ func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
 	}
 
 	agreed := consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() })
+	if agreed.IsZero() && p.config.Undecided {
+		return ident.UUID{}, errUndecided
+	}
+
 	p.mu.Lock()
 	id := p.id
 	p.mu.Unlock()
@@ -251,6 +259,10 @@ const (
 	identityWait = 10 * bucketInterval
 )
 
+// errUndecided keeps plain data out of a new bucket; see Config.Undecided.
+var errUndecided = fmt.Errorf("%w: nothing is uploaded to the new bucket, because its owner could read the data; "+
+	"set encryption.key_file, or set encryption.new_packs to off to accept that, and restart the node", keys.ErrKey)
+
 // errNoIdentity means that the cluster's leader has not used this bucket.
 var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrUnavailable)
 
@@ -264,6 +276,9 @@ func (p *Bucket) assignIdentity(ctx context.Context) error {
 
 	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
 		return nil
+	}
+	if p.config.Undecided {
+		return errUndecided
 	}
 	if err := p.checkGroupsKnown(ctx); err != nil {
 		return err
