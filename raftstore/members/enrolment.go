@@ -148,7 +148,7 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 
 	if token.Name == "" {
 		return fmt.Errorf("%w: node %s is an unreachable member of the cluster; %s", rpc.ErrExists, name,
-			shell.Step("its replacement needs a token for that name", "weir cluster token --name "+shell.Word(name)))
+			shell.Step("its replacement needs a token for that name", "weir cluster token --role node --name "+shell.Word(name)))
 	}
 
 	return nil

@@ -93,7 +93,7 @@ func (m *machinePark) bootAsShown(name, words string) {
 // join starts a node with a token that member creates.
 func (m *machinePark) join(name, member string) {
 	m.t.Helper()
-	token := lastWordOf(m.prints(member, "on the new node", "cluster", "token"))
+	token := lastWordOf(m.prints(member, "on the new node", "cluster", "token", "--role", "node"))
 	m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", token)
 	m.prints(name, "(provider): ok", "status")
 	m.prints("gw", m.listen[name], "cluster", "status")
@@ -169,7 +169,7 @@ func TestGuideNodeFailures(t *testing.T) {
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--bootstrap")
 
 	for _, name := range []string{"p2", "p3"} {
-		m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", lastWordOf(m.prints("p1", "", "cluster", "token")))
+		m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", lastWordOf(m.prints("p1", "", "cluster", "token", "--role", "node")))
 		m.prints("p1", m.listen[name], "cluster", "status")
 	}
 

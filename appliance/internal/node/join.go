@@ -75,7 +75,7 @@ func Join(ctx context.Context, dir, token, name string, via []string) (certs.Ide
 func joinError(err error) error {
 	switch {
 	case errors.Is(err, enroll.ErrRefused):
-		return api.WithAdvice(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), api.Step("to create another token, run on a provider node", "weir cluster token"))
+		return api.WithAdvice(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), api.Step("to create another token, run on a provider node (with --role node for a node)", "weir cluster token"))
 	case errors.Is(err, enroll.ErrAuthority):
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), "the address belongs to another cluster, or the connection is being intercepted")
 	}

@@ -106,7 +106,7 @@ func Removed(role api.Role, node string) api.Health {
 	return api.Health{
 		State:  api.HealthFailed,
 		Reason: reason,
-		Action: api.Steps(api.Step("stop it; to use the computer again, empty its data directory and create a token on a member", "weir cluster token"),
+		Action: api.Steps(api.Step("stop it; to use the computer again, empty its data directory and create a token on a member", "weir cluster token --role node"),
 			api.Step("then join from this computer", "weir cluster join TOKEN")),
 	}
 }

@@ -30,7 +30,7 @@ func clusterToken() *cobra.Command {
 		Long: "Prints a token for weir cluster join. Run it on a provider node, or give --admin of one. The token contains the\n" +
 			"cluster's addresses, the fingerprint of its certificate authority, and a secret. Anyone who has it can join once, until\n" +
 			"it expires.",
-		Example:     "  weir cluster token --role gateway --name gw1",
+		Example:     "  weir cluster token --name gw1\n  weir cluster token --role node",
 		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
 			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{
@@ -50,7 +50,7 @@ func clusterToken() *cobra.Command {
 
 	r.AddFlags(c)
 	f := c.Flags()
-	f.StringVar(&role, "role", "node", "role of the new member: `node|gateway|operator`")
+	f.StringVar(&role, "role", "gateway", "role of the new member: `gateway|node|operator`")
 	f.StringVar(&name, "name", "", "name that the new member must have (default: any); '*' admits any number of new gateways")
 	f.DurationVar(&life, "ttl", time.Hour, "how long the token is valid")
 

@@ -161,7 +161,7 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	if err != nil {
 		return err
 	}
-	if err := f.joinFirst(c, cfg); err != nil {
+	if err := f.joinFirst(c, role, cfg); err != nil {
 		return err
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -90,7 +91,7 @@ func (f *daemonFlags) tokenFlag(c *cobra.Command) {
 }
 
 // joinFirst joins a cluster if a token was given and this machine has no certificate yet.
-func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
+func (f *daemonFlags) joinFirst(c *cobra.Command, role api.Role, cfg config.Config) error {
 	token := f.token
 	if token == "" && c.Flags().Lookup("token") != nil {
 		token = os.Getenv("WEIR_JOIN_TOKEN")
@@ -115,6 +116,9 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	}
+	if err := appliance.CheckJoinToken(token, role); err != nil {
+		return err
 	}
 
 	via := cfg.Providers
