@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -140,7 +141,10 @@ func (s *site) populate(count int) {
 func (s *site) draftPlan(first *vm) {
 	first.settle()
 	s.awaitOK()
-	s.weir(node, "recovery", "new", plan, "--set")
+
+	// Later VMs use bridges that the draft does not list yet.
+	draft := strings.Replace(s.weir(node, "recovery", "new", plan), "other_networks: none", "other_networks: same", 1)
+	s.weir(node, "recovery", "set", s.file("yaml", []byte(draft)))
 }
 
 // live spreads round trips evenly among random operations.
