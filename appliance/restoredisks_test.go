@@ -110,8 +110,7 @@ func TestGroupDeletedAtOnceIsNotListed(t *testing.T) {
 	}
 }
 
-// A restore whose disks or volume names do not fit is refused before it takes the group, whether or
-// not the gateway can see the group's volumes.
+// A restore whose disks or volume names do not fit is refused before it takes the group.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	ok(x.g1.migrations.StartMigration(ctx, "shop", api.MigrationStart{}))
@@ -130,10 +129,9 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	}
 
 	refused("recorded to hold volume db", "web", "db", "db", "web")
-	record := x.g2.groups.Named(api.DefaultGroup).Record
-	ok(nil, record.Change(func(f *group.Record) { f.Volumes = []group.RecordedVolume{{Name: "db"}} }))
+	ok(x.g2.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "db", Size: 1 << 20}))
 	refused("must be unique on a gateway")
-	ok(nil, record.Change(func(f *group.Record) { f.Volumes = nil }))
+	ok(nil, x.g2.volumes.DeleteVolume(ctx, "db", true))
 	refused("no disk is given for volume db", "web", "web")
 	refused("the group's volumes are: web, db", "web", "web", "db", "db", "mail", "copy")
 	refused("has 4096 bytes", "web", "web", "db", "small")

@@ -297,7 +297,8 @@ func TestAppliances(t *testing.T) {
 	_, number, _ := net.SplitHostPort(port)
 	provider := newMachine(t, image, map[int]string{8481: port})
 	provider.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "p1")+
-		"  roles:\n    provider: {certs: /etc/weir/certs, listen: \"0.0.0.0:8481\", advertise: \"10.0.2.2:"+number+"\", bootstrap: true}\n")
+		"  roles:\n    provider: {certs: /etc/weir/certs, listen: \"0.0.0.0:8481\", advertise: \"10.0.2.2:"+number+"\", bootstrap: true, "+
+		"disk_places: [\"nbd://10.0.2.2:"+exportNumber+"\"]}\n")
 	provider.calls = true
 	provider.boot(t, ctx)
 	provider.run(t, exec.CommandContext(ctx, "nbdkit", "-f", "-i", "127.0.0.1", "-p", exportNumber, "file", disk))
