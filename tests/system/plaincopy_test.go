@@ -46,7 +46,7 @@ func TestEncryptedDiskNeedsConsent(t *testing.T) {
 	p.protect("web", "--every", "1h", "--exclude", "hdb")
 	p.awaitMachineOf("web")
 	p.protect("web", "--every", "1h", "--exclude", "hdz")
-	wants(t, declined(t, ctx, p.gateway, 1, "snapshot", "create", "web-hda@refused"), refusal)
+	wants(t, declined(t, ctx, p.gateway, 3, "snapshot", "create", "web-hda@refused"), refusal)
 	if volumes := p.weir("volume", "list"); strings.Contains(volumes, "web-hdb") {
 		t.Fatalf("the encrypted disk has a volume:\n%s", volumes)
 	}

@@ -521,6 +521,7 @@ func TestProtectedMachineMoves(t *testing.T) {
 
 	s.startGateway("gw2")
 	s.standby = t.TempDir()
+	weir(t, ctx, s.node, "group", "grant", "gw1/web", "--to", "gw2")
 	s.weir("group", "create", "web")
 	s.weir("group", "restore", "web", "--from", "gw1/web")
 
