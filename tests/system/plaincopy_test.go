@@ -52,7 +52,7 @@ func TestEncryptedDiskNeedsConsent(t *testing.T) {
 	}
 
 	p.protect("web", "--every", "1h", "--exclude", "hdz", "--plain-copy")
-	p.weir("snapshot", "create", "web-hdb@accepted")
+	p.weir("snapshot", "create", "web-hda@accepted")
 
 	// A copy that has begun continues without the consent, as it does after an upgrade.
 	if err := os.Remove(filepath.Join(p.gateway.Data, "vms", "web", "plain-copy")); err != nil {
