@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -61,7 +62,7 @@ func (f *daemonFlags) gateway(c *cobra.Command) {
 }
 
 func (f *daemonFlags) placesFlag(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` where standby disks are allowed: a directory, device or NBD URI; may be repeated; off allows none (default: anywhere)")
+	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` where standby disks are allowed: a directory, device or NBD URI; may be repeated; off allows none, and anywhere all (default: the standby directory, and places named at the node)")
 }
 
 // config merges the defaults, the configuration file and the flags, in rising order of precedence.
@@ -82,30 +83,31 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		"admin-tls-cert": func() { cfg.AdminTLSCert = f.flags.AdminTLSCert },
 		"admin-tls-key":  func() { cfg.AdminTLSKey = f.flags.AdminTLSKey },
 
-		"memory":      func() { cfg.Memory = f.flags.Memory },
-		"certs":       func() { cfg.Certs = f.flags.Certs },
-		"name":        func() { cfg.Name = f.flags.Name },
-		"epoch":       func() { cfg.Epoch = f.flags.Epoch },
-		"epoch-bytes": func() { cfg.EpochBytes = f.flags.EpochBytes },
-		"log-budget":  func() { cfg.LogBudget = f.flags.LogBudget },
-		"replication": func() { cfg.Replication = f.flags.Replication },
-		"writes":      func() { cfg.Writes = f.flags.Writes },
-		"limit":       func() { cfg.Limit = f.flags.Limit },
-		"limit-zone":  func() { cfg.LimitZone = f.flags.LimitZone },
-		"providers":   func() { cfg.Providers = f.flags.Providers },
-		"takeover":    func() { cfg.Takeover = f.flags.Takeover },
-		"listen":      func() { cfg.Listen = f.flags.Listen },
-		"advertise":   func() { cfg.Advertise = f.flags.Advertise },
-		"bootstrap":   func() { cfg.Bootstrap = f.flags.Bootstrap },
-		"join":        func() { cfg.Join = f.flags.Join },
-		"replicas":    func() { cfg.Replicas = f.flags.Replicas },
-		"keep-last":   func() { cfg.KeepLast = f.flags.KeepLast },
-		"scrub-every": func() { cfg.ScrubEvery = f.flags.ScrubEvery },
-		"lending":     func() { cfg.Lending = f.flags.Lending },
-		"proxies":     func() { cfg.Proxies = f.flags.Proxies },
-		"disk-places": func() { cfg.DiskPlaces = f.flags.DiskPlaces },
-		"serve-nbd":   func() { cfg.ServeNBD = f.flags.ServeNBD },
-		"serve-iscsi": func() { cfg.ServeISCSI = f.flags.ServeISCSI },
+		"memory":       func() { cfg.Memory = f.flags.Memory },
+		"certs":        func() { cfg.Certs = f.flags.Certs },
+		"name":         func() { cfg.Name = f.flags.Name },
+		"epoch":        func() { cfg.Epoch = f.flags.Epoch },
+		"epoch-bytes":  func() { cfg.EpochBytes = f.flags.EpochBytes },
+		"log-budget":   func() { cfg.LogBudget = f.flags.LogBudget },
+		"replication":  func() { cfg.Replication = f.flags.Replication },
+		"writes":       func() { cfg.Writes = f.flags.Writes },
+		"limit":        func() { cfg.Limit = f.flags.Limit },
+		"limit-zone":   func() { cfg.LimitZone = f.flags.LimitZone },
+		"providers":    func() { cfg.Providers = f.flags.Providers },
+		"takeover":     func() { cfg.Takeover = f.flags.Takeover },
+		"listen":       func() { cfg.Listen = f.flags.Listen },
+		"advertise":    func() { cfg.Advertise = f.flags.Advertise },
+		"bootstrap":    func() { cfg.Bootstrap = f.flags.Bootstrap },
+		"join":         func() { cfg.Join = f.flags.Join },
+		"replicas":     func() { cfg.Replicas = f.flags.Replicas },
+		"keep-last":    func() { cfg.KeepLast = f.flags.KeepLast },
+		"minimum-days": func() { cfg.MinimumDays = f.flags.MinimumDays },
+		"scrub-every":  func() { cfg.ScrubEvery = f.flags.ScrubEvery },
+		"lending":      func() { cfg.Lending = f.flags.Lending },
+		"proxies":      func() { cfg.Proxies = f.flags.Proxies },
+		"disk-places":  func() { cfg.DiskPlaces = f.flags.DiskPlaces },
+		"serve-nbd":    func() { cfg.ServeNBD = f.flags.ServeNBD },
+		"serve-iscsi":  func() { cfg.ServeISCSI = f.flags.ServeISCSI },
 	} {
 		if given(name) {
 			set()
@@ -159,7 +161,7 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	if err != nil {
 		return err
 	}
-	if err := f.joinFirst(c, cfg); err != nil {
+	if err := f.joinFirst(c, role, cfg); err != nil {
 		return err
 	}
 
@@ -188,6 +190,11 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 		a.NBD = a.NBDScheme() + "://" + a.NBD + "/"
 	}
 
+	// Any other output may be a log, whose readers must not be able to create an admin.
+	if r.Setup != "" && !isTerminal(out) {
+		r.Setup = "weir user link"
+	}
+
 	words := role.Words()
 	if r.Secondary {
 		words = "secondary gateway"
@@ -199,6 +206,11 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 			fmt.Fprintf(out, "  %-9s %s\n", l.Label, l.Value)
 		}
 	}
+}
+
+func isTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
 }
 
 // UpCommand returns weir up.
@@ -220,6 +232,7 @@ func UpCommand() *cobra.Command {
 	f.bucket(c)
 	f.scrubFlag(c)
 	f.placesFlag(c)
+	f.minimumFlag(c)
 	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other nodes and gateways can join (default: none can)")
 	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
 	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "number of replicas of each group once other nodes have joined; 0 means the default, 3")
@@ -278,6 +291,7 @@ func ProviderCommand() *cobra.Command {
 	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "number of unnamed recovery points to keep for a new group; 0 means the default rule, and -1 all")
 	f.scrubFlag(c)
 	f.placesFlag(c)
+	f.minimumFlag(c)
 	f.nbdTLS(c)
 	c.AddCommand(keysCommand(), indexCommand(), recoverCommand())
 	return c
@@ -285,6 +299,10 @@ func ProviderCommand() *cobra.Command {
 
 func (f *daemonFlags) lendingFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "deduplicate against data that the provider already has from the whole `cluster`, from the same gateway, or off")
+}
+
+func (f *daemonFlags) minimumFlag(c *cobra.Command) {
+	c.Flags().IntVar(&f.flags.MinimumDays, "minimum-days", f.flags.MinimumDays, "minimum retention in `DAYS` of a new cluster that other computers can join; 0 means none")
 }
 
 func (f *daemonFlags) scrubFlag(c *cobra.Command) {
@@ -308,6 +326,7 @@ func DemoCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !asJSON {
 				opt.Out = c.OutOrStdout()
+				opt.AtTerminal = isTerminal(opt.Out)
 			}
 			report, err := demo.Run(c.Context(), opt)
 			if err != nil {
