@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -18,6 +20,7 @@ import (
 func TestOpenVolumesAreTold(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
+	c.VolumeHosts = []string{api.AllHosts}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 
@@ -38,6 +41,44 @@ func TestOpenVolumesAreTold(t *testing.T) {
 			t.Errorf("%s: %s", where, text)
 		}
 	}
+}
+
+// A new volume gets a secret if other computers reach iSCSI, unless its hosts are named. The test
+// fakes the wildcard address.
+func TestNewVolumesGetASecret(t *testing.T) {
+	c, ctx, ok := testConfig(t), t.Context(), ending(t, nil)
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+
+	image := filepath.Join(t.TempDir(), "image")
+	ok(nil, os.WriteFile(image, make([]byte, 1<<20), 0o600))
+	expect := func(v api.Volume, users int) {
+		t.Helper()
+		rules, err := s.frontends.Access(ctx, v.Name)
+		if err != nil || len(rules.Users) != users {
+			t.Errorf("%s has the rules %+v, want %d users: %v", v.Name, rules, users, err)
+		}
+	}
+	create := func(in api.VolumeCreate, users int) {
+		t.Helper()
+		in.Size = 1 << 20
+		v, err := s.volumes.CreateVolume(ctx, in)
+		if err != nil || (v.CHAPSecret != "") != (users > 0) {
+			t.Fatalf("%s has the secret %q: %v", in.Name, v.CHAPSecret, err)
+		}
+		expect(v, users)
+	}
+
+	create(api.VolumeCreate{Name: "local"}, 0)
+	s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSIListeners = "0.0.0.0:3260" })
+	create(api.VolumeCreate{Name: "plain"}, 1)
+	create(api.VolumeCreate{Name: "form", Access: &api.VolumeAccess{}}, 1)
+	create(api.VolumeCreate{Name: "listed", Access: &api.VolumeAccess{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}}, 0)
+
+	imported, err := s.volumes.ImportVolume(ctx, "imported", api.VolumeImport{Source: image}, func(api.Progress) {})
+	ok(nil, err)
+	expect(imported, 1)
+	create(api.VolumeCreate{Name: "adopted", Adopt: image}, 1)
 }
 
 func volumePage(t *testing.T, s *System, volume string) string {

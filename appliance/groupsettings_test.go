@@ -105,8 +105,8 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 		if got := g.Record.Get().Schedules; g.Settings.Mode().Mode != mode || len(got) != schedules || !db.Cached() {
 			t.Errorf("%s has mode %s, the schedules %v, and cached = %v", s.proc.CertName, g.Settings.Mode().Mode, got, db.Cached())
 		}
-		if s.shared.Access.LocalOnly(db.ID().UUID) {
-			t.Error("a volume that had no rules is closed")
+		if rules := s.shared.Access.Rules(db.ID().UUID); !rules.Empty() || s.shared.Access.RulesLost(db.ID().UUID) {
+			t.Errorf("a volume that had no rules has %+v, or counts as having lost them", rules)
 		}
 	}
 
@@ -275,7 +275,7 @@ func TestVolumesAreClosedWithoutSettings(t *testing.T) {
 			t.Error("a volume whose rules are lost is open")
 		}
 
-		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{}))
+		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{Hosts: []api.AccessEntry{{Name: api.AllHosts}}}))
 		ok(x.g2.shared.Access.Check(web.ID().UUID, "web", remote))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 // The copy of a machine must not open as an ordinary group, which would commit an open round.
@@ -37,6 +38,7 @@ func TestLostAccessRulesOpenNoVolume(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	ok(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}))
 	ok(s.frontends.SetAccess(ctx, "v", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.2"}}}))
+	ok(nil, s.shared.File.Change(func(f *group.GatewayFile) { f.ClosesVolumes = false })) // as before an upgrade
 	stop(t, s)
 	ok(nil, os.RemoveAll(filepath.Join(c.Data, "access")))
 
@@ -54,6 +56,10 @@ func TestLostAccessRulesOpenNoVolume(t *testing.T) {
 
 	ok(nil, os.WriteFile(marker, nil, 0o600))
 	for range 2 {
-		stop(t, start(t, api.RoleAll, c))
+		s = start(t, api.RoleAll, c)
+		if rules, err := s.frontends.Access(ctx, "v"); err != nil || !rules.LocalOnly {
+			t.Errorf("the volume has the rules %+v: %v", rules, err)
+		}
+		stop(t, s)
 	}
 }

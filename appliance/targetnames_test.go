@@ -123,6 +123,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 // not.
 func TestMachinesOfOneName(t *testing.T) {
 	s := oneVolumeSystem(t)
+	rule(t, s, api.Access{Hosts: []api.AccessEntry{{Name: api.AllHosts}}})
 	told := func() (n int) {
 		for _, e := range s.proc.EventLog.Since(0) {
 			if e.Kind == "initiator.shared" {

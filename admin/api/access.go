@@ -1,16 +1,17 @@
 package api
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"time"
 )
 
-// Access says who may attach a volume. If it has no entries, everybody may. A client must match
-// every kind of entry that its protocol can check. If a protocol can check none of the kinds that
-// are set, the volume is closed to that protocol.
+// Access says who may attach a volume. If it has no entries, only privileged clients on the daemon's
+// computer may. A client must match every kind of entry that its protocol can check. If a protocol
+// can check none of the kinds that are set, the volume is closed to that protocol.
 type Access struct {
-	Hosts      []AccessEntry `json:"hosts" request:"optional" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
+	Hosts      []AccessEntry `json:"hosts" request:"optional" doc:"addresses and networks, unix for the Unix sockets, or in a request all for everybody; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" request:"optional" doc:"iSCSI names; iSCSI"`
 	Users      []AccessUser  `json:"users" request:"optional" doc:"CHAP names; iSCSI"`
 	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"the target's own name and secret, for mutual CHAP"`
@@ -18,13 +19,17 @@ type Access struct {
 	ReadOnly   bool          `json:"read_only" request:"optional" doc:"nobody may write"`
 	Sharing    bool          `json:"sharing" request:"optional" doc:"several clients may write at a time"`
 	Revision   uint64        `json:"revision" request:"optional" doc:"increases with each change; in a request, it must be the current revision or 0"`
-	LocalOnly  bool          `json:"local_only,omitempty" doc:"other computers are refused, because the copy of a protected machine has no rules, or the rules of a restored volume are lost; ignored in a request"`
+	LocalOnly  bool          `json:"local_only,omitempty" doc:"other computers and users are refused, because the volume has no rules; ignored in a request"`
 
-	RequireAuth *bool `json:"require_auth,omitempty" doc:"if there are users or tls entries, a protocol that can check neither is closed; absent in a request: unchanged"`
+	RequireAuth *bool `json:"require_auth,omitempty" doc:"if there are users or tls entries, a protocol that can check neither is closed; absent in a request: true, unless the volume already has such entries without it"`
+	Unconfirmed bool  `json:"unconfirmed,omitempty" doc:"the upgrade has set the hosts, because the volume was open; a request without this field confirms them"`
 
 	Protocols []ProtocolAccess `json:"protocols,omitempty" doc:"the effect of the rules on each protocol; ignored in a request"`
 	Warning   string           `json:"warning,omitempty" doc:"one protocol admits hosts without the authentication that the other one requires; ignored in a request"`
 }
+
+// AllHosts, as an entry of the hosts in a request, stands for all addresses and the Unix sockets.
+const AllHosts = "all"
 
 // AccessEntry allows one name.
 type AccessEntry struct {
@@ -38,6 +43,9 @@ type AccessUser struct {
 	ReadOnly bool   `json:"read_only,omitempty" doc:"may not write"`
 	Secret   string `json:"secret,omitempty" doc:"12 to 255 printable characters; never returned; a user keeps its secret when it is absent"`
 }
+
+// NewCHAPSecret returns a secret with 80 random bits in 16 characters, the most that Windows accepts.
+func NewCHAPSecret() string { return rand.Text()[:16] }
 
 // String hides the secret.
 func (u AccessUser) String() string { return u.Name }

@@ -15,7 +15,7 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	if len(open) > 0 && a.Warning != "" {
 		return a.Warning, RequireAuthCommand(volume)
 	}
-	if len(open) == 0 || a.LocalOnly || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
+	if len(open) == 0 || !a.AnyAddress() || a.hasCredentials() {
 		return "", ""
 	}
 
@@ -51,10 +51,4 @@ func (a Addresses) OpenToOthers() []string {
 	}
 
 	return open
-}
-
-// NewVolumesExposed is like Exposure, for volumes that do not exist yet. at is the result of
-// OpenToOthers.
-func NewVolumesExposed(at []string) string {
-	return Step("everybody who reaches "+strings.Join(at, " or ")+" may read and write each volume until it has access rules", "weir volume access set")
 }

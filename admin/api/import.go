@@ -10,8 +10,8 @@ type VolumeImport struct {
 	Group     string `json:"group,omitempty" query:"group" doc:"a group that exists; main when absent"`
 
 	NewGroup bool   `json:"new_group,omitempty" query:"new_group" doc:"create the group too; without group, it gets the volume's name"`
-	CHAP     bool   `json:"chap,omitempty" query:"chap" doc:"require a CHAP user with the volume's name; its secret is not returned, so set a new one in the access rules"`
-	Hosts    string `json:"hosts,omitempty" query:"hosts" doc:"the addresses and networks that may attach it, each as ADDRESS or ADDRESS,ro, separated by white space; absent: any"`
+	CHAP     bool   `json:"chap,omitempty" query:"chap" doc:"require a CHAP user with the volume's name; its secret is not returned, so set a new one in the access rules; implied without hosts if iSCSI listens on the network"`
+	Hosts    string `json:"hosts,omitempty" query:"hosts" doc:"the addresses and networks that may attach it, each as ADDRESS or ADDRESS,ro, separated by white space; or all"`
 
 	Standby string `json:"standby,omitempty" query:"standby" doc:"the id of the candidate for its standby disk; absent: it gets none"`
 	Erase   bool   `json:"erase,omitempty" query:"erase" doc:"confirms that the data on that disk is overwritten"`

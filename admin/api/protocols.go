@@ -1,5 +1,10 @@
 package api
 
+import (
+	"slices"
+	"strings"
+)
+
 // The protocols over which hosts attach volumes.
 const (
 	ProtocolNBD   = "nbd"
@@ -37,6 +42,11 @@ func (a Access) Admits(protocol string) bool {
 		return protocol == ProtocolISCSI
 	}
 	return !a.hasCredentials()
+}
+
+// AnyAddress reports whether the hosts include all addresses of IPv4 or IPv6.
+func (a Access) AnyAddress() bool {
+	return slices.ContainsFunc(a.Hosts, func(e AccessEntry) bool { return strings.HasSuffix(e.Name, "/0") })
 }
 
 func (a Access) hasCredentials() bool { return len(a.Users)+len(a.TLS) > 0 }

@@ -18,6 +18,7 @@ const (
 	RuleCertificate        = "certificate"
 	RuleScrambled          = "scrambled"
 	RuleDuplicateInitiator = "initiator_name"
+	RuleAccessUnconfirmed  = "access_unconfirmed"
 	RuleDiskFailed         = "disk_failed"
 	RuleProviders          = "provider_unreachable"
 	RuleGatewaySilent      = "gateway_silent"

@@ -26,10 +26,10 @@ type Volume struct {
 
 	Configured bool `json:"configured,omitempty" doc:"the gateway's configuration names the volume or a standby disk of it"`
 
-	CHAPSecret string `json:"chap_secret,omitempty" doc:"only in the result of a creation with access.chap; it cannot be read again"`
+	CHAPSecret string `json:"chap_secret,omitempty" doc:"only in the result of a creation that has generated a secret; it cannot be read again"`
 
 	Warning string   `json:"warning,omitempty" doc:"only in the result of an import or adoption: what could not be checked about the source"`
-	Notes   []string `json:"notes,omitempty" doc:"only in the result of an import from an OVA: what became of its machine definition; or of an adoption: the free space that the gateway needs"`
+	Notes   []string `json:"notes,omitempty" doc:"only in the result of a creation or import: how to admit hosts, what became of the machine definition of an OVA, and the free space that an adoption needs"`
 }
 
 // HostCounters counts the hosts' I/O to a volume since the process started.
@@ -75,14 +75,14 @@ type VolumeCreate struct {
 	Group     string `json:"group,omitempty" doc:"a group that exists; main when absent"`
 
 	NewGroup bool          `json:"new_group,omitempty" doc:"create the group too; without group, it gets the volume's name"`
-	Access   *VolumeAccess `json:"access,omitempty" doc:"who may attach it; absent: everybody"`
+	Access   *VolumeAccess `json:"access,omitempty" doc:"who may attach it; absent or empty: as with chap if iSCSI listens on the network, and otherwise only privileged clients on the gateway"`
 	Standby  *DiskChoice   `json:"standby,omitempty" doc:"its standby disk; needs the role admin"`
 }
 
 // VolumeAccess has the first access rules of a volume. A host must match all of them.
 type VolumeAccess struct {
-	CHAP  bool          `json:"chap,omitempty" doc:"require a CHAP user with the volume's name and a generated secret; this closes NBD"`
-	Hosts []AccessEntry `json:"hosts,omitempty" doc:"addresses and networks"`
+	CHAP  bool          `json:"chap,omitempty" doc:"require a CHAP user with the volume's name and a generated secret; this closes NBD to other computers and users"`
+	Hosts []AccessEntry `json:"hosts,omitempty" doc:"addresses and networks, or all"`
 }
 
 // VolumeResize is the request to grow a volume.

@@ -22,7 +22,8 @@ func Protocol(volume string, rules api.Access, sessions []api.Session) string {
 	}
 
 	forISCSI := len(rules.Users) > 0 || len(rules.Initiators) > 0
-	forNBD := len(rules.Hosts) > 0 || len(rules.TLS) > 0
+	namesHosts := len(rules.Hosts) > 0 && !rules.Unconfirmed && !rules.AnyAddress()
+	forNBD := namesHosts || len(rules.TLS) > 0
 	if forNBD && !forISCSI {
 		return api.ProtocolNBD
 	}

@@ -212,6 +212,12 @@ var All = []Rule{
 		Runbook: "guide/attach.md#one-writer-at-a-time",
 		About:   "two hosts use a volume under one initiator name, so the gateway cannot tell them apart",
 	},
+	{
+		Name:    "access_unconfirmed",
+		Level:   "warning",
+		Runbook: "guide/upgrade.md#restrict-the-volumes-that-were-open",
+		About:   "a volume was open to everybody before the upgrade, and its access rule has not been narrowed or confirmed",
+	},
 	// A disk that cannot be opened when it is added is removed within seconds, and its command
 	// reports that.
 	{

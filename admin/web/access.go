@@ -13,7 +13,6 @@ const accessEvery = 3 * time.Second // refresh interval for one viewer
 // accessView describes who may attach a volume.
 type accessView struct {
 	Problem   string // why the rules are not known
-	Open      bool   // everybody may attach
 	Exposed   string // a warning if remote machines may attach without authentication
 	Restrict  string // the command that restricts access
 	ReadOnly  bool
@@ -28,7 +27,6 @@ func accessOf(ctx context.Context, v *visit, volume string) accessView {
 		return accessView{Problem: err.Error()}
 	}
 	out := accessView{ReadOnly: a.ReadOnly, Sharing: a.Sharing, Rules: rulesOf(a), Protocols: a.Protocols}
-	out.Open = len(out.Rules) == 0
 	out.Exposed, out.Restrict = api.Exposure(volume, a, v.status.Addresses)
 	if a.Warning != "" {
 		out.Exposed, out.Restrict = a.Warning, api.RequireAuthCommand(volume)
@@ -46,7 +44,7 @@ func rulesOf(a api.Access) (out []string) {
 	}
 
 	if a.LocalOnly {
-		add("clients", "on this computer", false)
+		add("privileged clients", "on this computer", false)
 	}
 
 	for _, e := range a.Hosts {

@@ -39,7 +39,7 @@ func normalize(path string, n *yaml.Node) {
 	switch key {
 	case "volumes", "providers", "hosts", "groups", "proxies":
 		toList(n, strings.Split(n.Value, ","))
-	case "disks", "disk_places", "alerts.smtp[].to": // a path or a name may contain a comma
+	case "disks", "disk_places", "volume_hosts", "alerts.smtp[].to": // a path, a rule or a name may contain a comma
 		if !strings.Contains(n.Value, ",") {
 			toList(n, []string{n.Value})
 		}

@@ -16,6 +16,8 @@ type Frontends struct {
 	NBDTLSKey     string `yaml:"nbd_tls_key"`                    // PEM file
 	NBDTLSClients string `yaml:"nbd_tls_clients"`                // PEM file with CAs; clients must present a certificate from one of them
 	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery advertises instead of the listen addresses
+
+	VolumeHosts []string `yaml:"volume_hosts,omitempty" for:"gateway up"` // the first access rules of the configured volumes, each ADDRESS[,ro]
 }
 
 // TLSModes are the values of Frontends.NBDTLS.

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -11,8 +12,7 @@ import (
 
 const accessTimeout = 10 * time.Second
 
-// access reports volumes that any remote host may attach. It needs a running daemon to list the
-// volumes, and otherwise checks only the listen addresses.
+// access reports volumes that any remote host may attach. Only a running daemon knows them.
 func (r *report) access(ctx context.Context, c config.Config) {
 	if c.Data != "" && r.openVolumes(ctx, c.Data) == nil {
 		return
@@ -23,7 +23,8 @@ func (r *report) access(ctx context.Context, c config.Config) {
 		NBDCertified:   c.NBDTLS == "require" && c.NBDTLSClients != "",
 	}
 	if open := at.OpenToOthers(); len(open) > 0 {
-		r.add("access", Note, "to check each volume, run this again while the daemon is running", "%s", api.NewVolumesExposed(open))
+		r.add("access", Note, "to check each volume, run this again while the daemon is running",
+			"at %s, other computers can attach the volumes whose access rules admit them", strings.Join(open, " and "))
 	}
 }
 

@@ -32,6 +32,8 @@ type Attempt struct {
 	Peer net.Addr
 	Machine
 
+	Local net.Addr // the target's end of the connection
+
 	Target TargetInfo
 
 	// Replaced is the machine whose session this login ended because it had the same initiator
@@ -103,6 +105,7 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 	a, err := s.opt.Attach(Attempt{
 		Initiator: c.id.initiator,
 		User:      c.user,
+		Local:     c.nc.LocalAddr(),
 		Peer:      m.Peer,
 		Machine:   m,
 		Target:    c.info,
@@ -189,7 +192,7 @@ func (a Access) admits(initiator string, from net.Addr) bool {
 
 	addr := addressOf(from)
 	for _, p := range a.Hosts {
-		if p.Contains(addr) {
+		if p.Contains(addr.WithZone("")) {
 			return true
 		}
 	}

@@ -2,6 +2,7 @@ package iscsi
 
 import (
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/weirstor/weir/target/iscsi/scsi"
@@ -22,6 +23,10 @@ type Options struct {
 
 	// DiscoveryAccess controls who may open a discovery session.
 	DiscoveryAccess Access
+
+	// SeesHidden, if set, reports whether the discovery on a connection lists the targets whose Access
+	// is Hidden. It is called concurrently.
+	SeesHidden func(remote, local net.Addr) bool
 
 	// Attach, if set, is called before a login becomes a session. It may block, within
 	// LoginTimeout. An error refuses the login. Its text is only logged, because RFC 7143 has no

@@ -60,6 +60,10 @@ type Access struct {
 	Mutual     *Credential    // the target's own credential for mutual CHAP
 	Exclusive  bool           // refuse a second initiator name while one is logged in
 	ReadOnly   []string       // iSCSI names for which the volume is write-protected
+
+	// Hidden leaves the target out of a discovery, unless the initiator has authenticated as one of
+	// Users, or Options.SeesHidden accepts it.
+	Hidden bool
 }
 
 // Credential is a CHAP name and secret.

@@ -3,6 +3,7 @@ package iscsi
 import (
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
@@ -128,19 +129,27 @@ func (c *conn) appendTargets(out []byte, value string) []byte {
 		}
 	}
 
+	seesHidden := sync.OnceValue(func() bool {
+		return c.srv.opt.SeesHidden != nil && c.srv.opt.SeesHidden(c.nc.RemoteAddr(), c.nc.LocalAddr())
+	})
+	visible := func(a Access) bool {
+		_, isUser := a.secret(c.user)
+		return a.admits(c.id.initiator, c.nc.RemoteAddr()) && (!a.Hidden || isUser || seesHidden())
+	}
+
 	switch {
 	case value == "" && c.nexus != nil:
 		one(c.info.IQN)
 	case value == "All" && c.nexus == nil:
 		for _, t := range c.srv.targets.List() {
-			if t.Access.admits(c.id.initiator, c.nc.RemoteAddr()) {
+			if visible(t.Access) {
 				one(t.IQN)
 			}
 		}
 	case value == "All" || value == "":
 		return wire.AppendText(out, wire.Pair{Key: "SendTargets", Value: "Reject"})
 	default:
-		if _, info, err := c.srv.targets.Target(value); err == nil && info.Access.admits(c.id.initiator, c.nc.RemoteAddr()) {
+		if _, info, err := c.srv.targets.Target(value); err == nil && visible(info.Access) {
 			one(info.IQN)
 		}
 	}

@@ -92,7 +92,7 @@ func (l *connCloser) hold(end func(error)) {
 
 // peerOf describes the client of conn.
 func peerOf(conn net.Conn) Peer {
-	p := Peer{Addr: conn.RemoteAddr()}
+	p := Peer{Addr: conn.RemoteAddr(), Local: conn.LocalAddr()}
 	if c, ok := conn.(*tls.Conn); ok {
 		state := c.ConnectionState()
 		p.TLS = &state

@@ -41,6 +41,7 @@ func (m TLSMode) String() string {
 // Peer is a client that asks for an export.
 type Peer struct {
 	Addr    net.Addr
+	Local   net.Addr             // the server's end of the connection
 	TLS     *tls.ConnectionState // nil without TLS
 	Process int                  // PID of the client on a Unix socket; otherwise 0
 }

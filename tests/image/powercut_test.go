@@ -51,7 +51,7 @@ func TestPowerCuts(t *testing.T) {
 		s.must(err)
 		var result api.SetupResult
 		s.must(json.Unmarshal(reply, &result))
-		_, err = call(t.Context(), "POST", url+"/api/v1/volumes", result.Consoles[0].APIToken, `{"name": "web", "size": 33554432}`)
+		_, err = call(t.Context(), "POST", url+"/api/v1/volumes", result.Consoles[0].APIToken, `{"name": "web", "size": 33554432, "access": {"hosts": [{"name": "all"}]}}`)
 		s.must(err)
 		volume := "nbd://" + link[2] + "/web"
 		s.onVolume(volume, writeData)

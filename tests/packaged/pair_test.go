@@ -40,7 +40,8 @@ func TestPairFromThePackage(t *testing.T) {
 		install -m 600 -o weir /dev/stdin /etc/weir/mail <<<secret`)
 	first.run("weir setup source " + clusterToken)
 	first.run(`runuser -u weir -- sh -c 'cd /var/lib/weir/gateway; mkdir hooks; echo "#!/bin/sh" >hooks/freeze; chmod 700 hooks/freeze'`)
-	first.run("weir volume create web 8M; qemu-io -f raw nbd://10.1.0.11/web -c 'write -P 7 0 1M'; weir wait web")
+	first.run("weir volume create web 8M; weir volume access set web --user '' --host 10.1.0.0/24")
+	first.run("qemu-io -f raw nbd://10.1.0.11/web -c 'write -P 7 0 1M'; weir wait web")
 
 	page := guide.Follow(t, l.ctx, l.binary, "pair.md")
 	page.Through("gw1", first.enter)

@@ -172,7 +172,7 @@ func TestLostFailbackReportsClosedVolumes(t *testing.T) {
 	out := s.weir(s.gw1, "failback ds --lost --yes")
 	s.has(out, "volume ds is closed to other computers", "need standby disks again")
 	s.has(out, "weir volume access set ds --user ")
-	s.weir(s.gw1, s.printed(out, "access clear"))
+	s.weir(s.gw1, s.printed(out, "--host all"))
 }
 
 // A direct failback names the lost gateway too, and its advice works.

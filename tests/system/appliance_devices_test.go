@@ -44,7 +44,7 @@ done
 	"etc/systemd/system/sysinit.target.d/test.conf": "[Unit]\nWants=mark.service\n",
 }
 
-const servesVolume = "weir:\n  format_data_disk: true\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", volumes: [{name: v, size: 32M}]}\n"
+const servesVolume = "weir:\n  format_data_disk: true\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", volume_hosts: all, volumes: [{name: v, size: 32M}]}\n"
 
 // bareQEMU returns the arguments for a VM with no network and no disk except the seed.
 func (m *machine) bareQEMU() []string {

@@ -21,6 +21,7 @@ const pairSeed = `weir:
       name: gw
       admin: 0.0.0.0:8480
       volumes: [web:16M]
+      volume_hosts: all
       pair: {address: %s/24, secret_file: /etc/weir/pair-secret, timeout: 15s%s}
       %s
   files:

@@ -228,7 +228,7 @@ func TestGuideAttach(t *testing.T) {
 	page.On("gw", d.Data)
 	page.Replace("10.1.0.0/16", "127.0.0.0/8")
 
-	for _, step := range []string{"volume attach", "openssl", "--require-auth"} {
+	for _, step := range []string{"volume attach", "openssl", "--user"} {
 		page.Run(step)
 	}
 

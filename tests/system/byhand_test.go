@@ -141,7 +141,7 @@ func TestApplianceByHand(t *testing.T) {
 	print := m.says(t, ctx, 0, `certificate SHA-256\s+([0-9a-f]{64})`)[1]
 	own := m.says(t, ctx, 0, `Weir appliance ([0-9.]+)`)[1]
 
-	settings := "hostname: by-hand\nweir:\n  update_keys: [\"" + public.String() + "\"]\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", admin: \"0.0.0.0:8480\", volumes: [{name: v, size: 32M}]}\n"
+	settings := "hostname: by-hand\nweir:\n  update_keys: [\"" + public.String() + "\"]\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", admin: \"0.0.0.0:8480\", volume_hosts: all, volumes: [{name: v, size: 32M}]}\n"
 	if code, text := posts(t, ctx, page, "guess", print, settings); code != http.StatusUnauthorized {
 		t.Errorf("a guessed token: %d %s", code, text)
 	}

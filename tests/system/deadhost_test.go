@@ -80,6 +80,7 @@ func TestDeadHostFreesItsVolumes(t *testing.T) {
 
 	for _, h := range hosts {
 		weir(t, ctx, d, "volume", "create", h.volume, "4M")
+		weir(t, ctx, d, "volume", "access", "set", h.volume, "--user", "", "--host", "all")
 	}
 
 	flushing, asked := context.WithCancel(ctx)

@@ -91,7 +91,7 @@ func (s *twoGateways) writeFile(name, content string) string {
 func (s *twoGateways) launch(machine string, pairKeys ...string) {
 	s.t.Helper()
 	config := s.writeFile(machine+".yaml", fmt.Sprintf("name: gw\ntoken_file: %s/cluster-token\nnbd: %[2]s:10809\niscsi: 0.0.0.0:3260\nadmin: %[2]s:8480\n"+
-		"volumes: [web:16M]\nlog_budget: 64M\nepoch_bytes: 4M\npair: {%s}\n", s.dir, s.net.Address(machine), strings.Join(append(pairKeys, "timeout: 20s"), ", ")))
+		"volumes: [web:16M]\nvolume_hosts: all\nlog_budget: 64M\nepoch_bytes: 4M\npair: {%s}\n", s.dir, s.net.Address(machine), strings.Join(append(pairKeys, "timeout: 20s"), ", ")))
 	words := s.net.On(machine, weirBinary, "gateway", "--config", config)
 	d, err := harness.Spec{
 		Binary: words[0],

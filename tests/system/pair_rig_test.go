@@ -67,7 +67,7 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 	run(t, r.ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw,dr")
 	r.startProvider()
 	config := filepath.Join(r.dir, "gateway.yaml")
-	r.must(os.WriteFile(config, fmt.Appendf(nil, "log_budget: 32M\nepoch_bytes: 8M\npair: {timeout: %v}\n", *pairTimeout), 0o600))
+	r.configure("volume_hosts: all\n")
 
 	member := func(name string) *pairMember {
 		m := &pairMember{rig: r, name: name, addr: net.Address(name)}
@@ -84,6 +84,12 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 	r.a.start()
 	r.a.await(api.PairPrimary, api.PairSingle)
 	return r
+}
+
+// configure writes the configuration of both gateways, with further lines.
+func (r *pairRig) configure(more string) {
+	text := fmt.Appendf(nil, "log_budget: 32M\nepoch_bytes: 8M\npair: {timeout: %v}\n%s", *pairTimeout, more)
+	r.must(os.WriteFile(filepath.Join(r.dir, "gateway.yaml"), text, 0o600))
 }
 
 // startProvider starts the provider, unless it is running.

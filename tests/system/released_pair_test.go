@@ -99,6 +99,7 @@ func replaceProgram(spec harness.Spec, from, to string) {
 
 // erase stops the daemons of a new rig, and deletes their data.
 func (r *pairRig) erase() {
+	r.configure("") // the upgrade must keep the volume open by itself
 	r.a.stop()
 	r.must(errors.Join(r.provider.Stop(), os.RemoveAll(r.provider.Data), os.RemoveAll(r.a.spec.Data)))
 }

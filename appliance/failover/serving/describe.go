@@ -49,9 +49,9 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		}
 
 		if access.LocalOnly {
-			warn("The access rules of volume "+v.Name()+" are not known, so other computers are refused. To set them"+there,
+			warn("Volume "+v.Name()+" has no access rules here, so other computers are refused. To set them"+there,
 				"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")
-		} else if len(access.Hosts)+len(access.Initiators) > 0 {
+		} else if len(access.Initiators) > 0 || (len(access.Hosts) > 0 && !access.AnyAddress()) {
 			warn("Volume "+v.Name()+" admits only the hosts that it admitted at home. To see them"+there,
 				"weir volume access show "+shell.Word(v.Name()))
 		}

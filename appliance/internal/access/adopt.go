@@ -22,8 +22,8 @@ func (t *Table) Withhold(volume ident.UUID, on bool) {
 	}
 }
 
-// CloseUntilSet is like CloseByDefault for a volume whose rules are lost, but setting empty rules
-// opens the volume too.
+// CloseUntilSet marks a volume whose rules are lost, until any rules are set, even empty ones. The
+// mark is not stored.
 func (t *Table) CloseUntilSet(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +78,7 @@ func RulesLostText(volume string) string {
 		fmt.Sprintf("volume %s is closed to other computers and users, because the provider does not have its access rules", volume),
 		api.Step("to admit a host by its address, run", set+" --host ADDRESS"),
 		api.Step("or, to admit hosts by their CHAP user and secret, run", set+" --user USER=SECRET_FILE"),
-		api.Step("or, to open it to every host, run", "weir volume access clear "+shell.Word(volume)))
+		api.Step("or, to open it to every host, run", set+" --host "+api.AllHosts))
 }
 
 // Export returns a volume's rules for the nodes. known is false while CloseUntilSet is in effect.
@@ -113,7 +113,10 @@ func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, e
 		old := t.mu.records[v.ID]
 		r := v.Rules.clone()
 		from := origin{group, v.Author, r.Revision}
-		ownEarlier := v.Author == self && r.Revision <= old.rules.Revision
+
+		// After the restore of an old backup, RecordReach may have reused the revision of real rules.
+		moreExact := old.rules.Unconfirmed && !r.Empty() && !r.Unconfirmed
+		ownEarlier := v.Author == self && r.Revision <= old.rules.Revision && !moreExact
 		if r.Revision == 0 || ownEarlier || old.from == from {
 			continue
 		}

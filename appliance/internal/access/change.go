@@ -149,7 +149,7 @@ func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
 		ro, err := r.check(base(p.Name), p.Client)
 		u, _ := r.user(p.Client.User)
 		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret)
-		if !stays || t.localOnlyLocked(volume) && !p.Client.trusted() {
+		if !stays {
 			p.cut(errors.New("the access rules of the volume have changed"))
 			cut = append(cut, id)
 		}
@@ -185,13 +185,13 @@ func (t *Table) Reopen(volume ident.UUID) {
 }
 
 // Find returns the volumes, including deleted ones, that had the given name when their rules were
-// last set.
+// last set, or that have it as their UUID.
 func (t *Table) Find(name string) []ident.UUID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var out []ident.UUID
 	for _, id := range sortedIDs(t.mu.records) {
-		if t.mu.records[id].name == name {
+		if t.mu.records[id].name == name || id.String() == name {
 			out = append(out, id)
 		}
 	}

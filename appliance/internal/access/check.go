@@ -81,6 +81,13 @@ func refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprint
 
 // check reports whether c is limited to reading. It returns a Refusal if c may not attach at all.
 func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
+	if r.LocalOver(c.Protocol) {
+		if !c.trusted() {
+			return false, r.refuseStranger(volume, c)
+		}
+		return r.ReadOnly, nil
+	}
+
 	if !r.Allows(c.Protocol) {
 		return false, refuse("volume %s cannot be attached here: it has access rules, and none for this protocol; %s", volume,
 			api.Step("see", "weir volume access show "+shell.Word(volume)))
@@ -130,7 +137,7 @@ func (r *Rules) host(c Client) (readOnly, ok bool) {
 			continue
 		}
 		p, err := Prefix(e.Name)
-		if err == nil && p.Contains(c.Addr.Unmap()) && p.Bits() > best {
+		if err == nil && p.Contains(c.Addr.Unmap().WithZone("")) && p.Bits() > best {
 			best, readOnly = p.Bits(), e.ReadOnly
 		}
 	}

@@ -27,8 +27,7 @@ type origin struct {
 }
 
 // OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by
-// Key. A volume for which it has no rules is open and shared, because it may hold a cluster file
-// system.
+// Key. A volume for which it has no rules is shared, because it may hold a cluster file system.
 func OpenCopy(files durable.Files, dir string, repaired func(text string)) (*Table, error) {
 	t, err := Open(files, dir, repaired)
 	if err != nil {
@@ -110,6 +109,11 @@ func (t *Table) newsLocked(group, gateway ident.UUID, volumes []Volume) (map[ide
 		r := v.Rules.clone()
 		if err := r.normalize(); err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+
+		// The hosts of a clone are not those of the gateway, so only an operator's rule cuts them off.
+		if old.rules.Unconfirmed && (r.Empty() || r.Unconfirmed) {
+			r.Hosts, r.Unconfirmed = old.rules.Hosts, true
 		}
 
 		r.Revision = old.rules.Revision + 1

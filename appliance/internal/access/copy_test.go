@@ -32,7 +32,7 @@ func TestCopiesAtANode(t *testing.T) {
 		}
 	}
 
-	if r := node().Rules(key); !r.open() || !r.Sharing {
+	if r := node().Rules(key); !r.Empty() || !r.Sharing {
 		t.Errorf("before any: %+v", r)
 	}
 

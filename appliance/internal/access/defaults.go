@@ -20,7 +20,7 @@ const defaultsDir = "defaults"
 // isDefault reports whether the record was copied from a gateway that has no rules for the volume,
 // and was not changed since.
 func (rec record) isDefault() bool {
-	return !rec.from.Group.IsZero() && rec.from.Revision == 0 && rec.rules.Revision == 1 && rec.rules.open() && !rec.rules.ReadOnly
+	return !rec.from.Group.IsZero() && rec.from.Revision == 0 && rec.rules.Revision == 1 && rec.rules.Empty() && !rec.rules.ReadOnly
 }
 
 func (t *Table) defaultsOf(group ident.UUID) recordfile.File {

@@ -35,7 +35,7 @@ func TestDefaultsFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := table.Volumes()
-	if len(v) != 1 || v[0].ID != Key(fixtureGroup, fixtureVolume.ID) || v[0].Name != "web" || v[0].Rules.Sharing || !v[0].Rules.open() {
+	if len(v) != 1 || v[0].ID != Key(fixtureGroup, fixtureVolume.ID) || v[0].Name != "web" || v[0].Rules.Sharing || !v[0].Rules.Empty() {
 		t.Errorf("the fixture was read as %+v", v)
 	}
 }
@@ -63,7 +63,7 @@ func TestDefaultsDamageSweep(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%q: %v", damaged, err)
 			}
-			if r := table.Rules(Key(fixtureGroup, fixtureVolume.ID)); r.Sharing || r.ReadOnly || !r.open() {
+			if r := table.Rules(Key(fixtureGroup, fixtureVolume.ID)); r.Sharing || r.ReadOnly || !r.Empty() {
 				t.Errorf("%q gives the rules %+v", damaged, r)
 			}
 		}

@@ -3,9 +3,9 @@
 //
 // # Rules
 //
-// A volume without rules is open to every client that reaches a frontend, unless
-// Table.CloseByDefault was called. There are four kinds of rules. A client must satisfy each kind
-// that is set and that its frontend can check:
+// A volume without rules is closed: it admits only trusted clients, which are on this computer and
+// could read the data anyway. There are four kinds of rules. A client must satisfy each kind that
+// is set and that its frontend can check:
 //
 //	hosts       addresses and networks; both frontends. "unix" stands for the local Unix sockets
 //	initiators  iSCSI names; iSCSI
@@ -15,6 +15,11 @@
 // A frontend that can check none of a volume's rules refuses all clients of that volume. Each rule
 // grants read-write or read-only access. If any kind of rule grants a client only read access, the
 // client is read-only.
+//
+// # Upgrade
+//
+// Up to release 0.8.0, a volume without rules was open. Table.RecordReach gives such a volume a rule
+// with the same effect, which stays unconfirmed until an operator sets the hosts.
 //
 // # Sessions
 //

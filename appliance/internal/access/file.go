@@ -21,8 +21,8 @@ const (
 	fileVersion = 1
 )
 
-// ErrDamaged means that the rules file is corrupt. Open then fails, because a volume whose rules
-// are unknown must not become open to everybody.
+// ErrDamaged means that the rules file is corrupt. Open then fails, because the hosts would
+// otherwise be refused without an explanation.
 var ErrDamaged = errors.New("access rules are damaged")
 
 // fileJSON is the JSON layout of DATA/access/rules.json.
@@ -131,12 +131,12 @@ func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
 	r := Rules{
 		Initiators:  v.Initiators,
 		TLS:         v.TLS,
-		Hosts:       v.Hosts,
 		ReadOnly:    v.ReadOnly,
 		Sharing:     v.Sharing,
 		Revision:    v.Revision,
 		RequireAuth: v.RequireAuth,
 	}
+	r.setStoredHosts(v.Hosts)
 
 	for _, u := range v.Users {
 		s, err := decrypt(key, label(v.ID, "in", u.Name), u.Encrypted)
@@ -184,7 +184,7 @@ func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 		Name:        rec.name,
 		Initiators:  r.Initiators,
 		TLS:         r.TLS,
-		Hosts:       r.Hosts,
+		Hosts:       r.storedHosts(),
 		ReadOnly:    r.ReadOnly,
 		Sharing:     r.Sharing,
 		Revision:    r.Revision,

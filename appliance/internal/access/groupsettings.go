@@ -192,6 +192,7 @@ func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAcces
 		rec := t.mu.records[Key(group, id)]
 		if rec.from.Group == group && !hasRules[string(id[:])] {
 			rec.rules.Revision = rec.from.Revision
+			rec.rules = rec.rules.Confirmed() // the reach of this node may be wider than the gateway's
 			copied = append(copied, Volume{id, rec.name, rec.rules, rec.from.Gateway}.ToWire())
 		}
 	}

@@ -8,10 +8,9 @@ import (
 )
 
 // MissingHypervisorRule returns the host that a volume's rules must admit before QEMU on this
-// computer can write to a clone of the volume through the NBD listener. machine means that the
-// volume is closed by default. The result is empty if no rule is missing, and for a wildcard
-// listener, at which QEMU's address is not known.
-func (t *Table) MissingHypervisorRule(volume ident.UUID, machine bool, listener string) (host string) {
+// computer can write to a clone of the volume through the NBD listener. The result is empty if no
+// rule is missing, and for a wildcard listener, at which QEMU's address is not known.
+func (t *Table) MissingHypervisorRule(volume ident.UUID, listener string) (host string) {
 	qemu, host := Client{Protocol: NBD, Process: 1}, Unix
 	if !strings.HasPrefix(listener, "unix:") {
 		at, err := netip.ParseAddrPort(listener)
@@ -22,7 +21,7 @@ func (t *Table) MissingHypervisorRule(volume ident.UUID, machine bool, listener 
 	}
 
 	rules := t.Rules(volume)
-	if readOnly, err := rules.check("", qemu); err != nil || readOnly || machine && rules.open() && !qemu.trusted() {
+	if readOnly, err := rules.check("", qemu); err != nil || readOnly {
 		return host
 	}
 	return ""

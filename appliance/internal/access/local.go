@@ -1,33 +1,28 @@
 package access
 
-import "github.com/weirstor/weir/intercept/ident"
-
-// CloseByDefault makes a volume, with its points and clones, refuse all but trusted clients for as
-// long as it has no rules. The setting is not stored, so the caller must repeat it after Open.
-func (t *Table) CloseByDefault(volume ident.UUID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.mu.closedByDefault[volume] = true
-}
-
-// ClosedByDefault reports whether CloseByDefault or CloseUntilSet was called for a volume.
-func (t *Table) ClosedByDefault(volume ident.UUID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.mu.closedByDefault[volume] || t.mu.rulesLost[volume]
-}
-
-// LocalOnly reports whether CloseByDefault or CloseUntilSet is in effect for a volume.
-func (t *Table) LocalOnly(volume ident.UUID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.localOnlyLocked(volume)
-}
-
-func (t *Table) localOnlyLocked(volume ident.UUID) bool {
-	r := t.rulesLocked(volume)
-	return (t.mu.closedByDefault[volume] && r.open()) || t.rulesLostLocked(volume)
-}
+import (
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/shell"
+)
 
 // trusted relies on the mode of a Unix socket, which admits only its owner and its group.
 func (c Client) trusted() bool { return c.Process > 0 || c.Privileged }
+
+// address returns the entry of Rules.Hosts that admits the client.
+func (c Client) address() string {
+	if !c.Addr.IsValid() {
+		return Unix
+	}
+	return c.Addr.Unmap().WithZone("").String()
+}
+
+// refuseStranger returns the Refusal for a client that is not trusted, where Rules.LocalOver holds.
+func (r *Rules) refuseStranger(volume string, c Client) error {
+	set, host := "weir volume access set "+shell.Word(volume), " --host "+shell.Word(c.address())
+	if r.Empty() {
+		return refuse("volume %s has no access rules, and is closed to other computers and users; %s", volume,
+			api.Step("to grant access, run", set+host))
+	}
+	return refuse("volume %s has a CHAP secret, which NBD cannot check; %s", volume,
+		api.Step("attach it over iSCSI, or replace the secret by a list of addresses with", set+" --user ''"+host))
+}

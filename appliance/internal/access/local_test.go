@@ -2,21 +2,17 @@ package access
 
 import "testing"
 
-func TestClosedByDefault(t *testing.T) {
+func TestClosedWithoutRules(t *testing.T) {
 	table := open(t, t.TempDir(), noWait)
-	table.CloseByDefault(web)
 
-	remote := nbdAt("10.0.0.1")
+	remote := stranger(nbdAt("10.0.0.1"))
 	for _, c := range []Client{remote, nbdAt("127.0.0.1"), initiatorAt("10.0.0.1", "iqn.2026-11.io:one", "")} {
-		if _, err := sit(t, table, "web@7", c, true); err == nil {
+		if _, err := sit(t, table, "web@7", stranger(c), true); err == nil {
 			t.Errorf("%s has attached a point without a rule", c)
 		}
 	}
 
-	root := nbdAt("::1")
-	root.Privileged = true
-
-	for _, c := range []Client{root, atSocket(7)} {
+	for _, c := range []Client{nbdAt("::1"), atSocket(7)} {
 		if _, err := table.Check(web, "web@7", c); err != nil {
 			t.Errorf("%s: %v", c, err)
 		}

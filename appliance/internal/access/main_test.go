@@ -26,12 +26,19 @@ func open(t *testing.T, dir string, wait time.Duration) *Table {
 	return table
 }
 
+// stranger returns a client that is not privileged. Those of nbdAt and initiatorAt are, so that they
+// can attach a volume without rules.
+func stranger(c Client) Client {
+	c.Privileged = false
+	return c
+}
+
 func nbdAt(addr string, names ...string) Client {
-	return Client{Protocol: NBD, Addr: netip.MustParseAddr(addr), Remote: addr + ":1", TLS: names}
+	return Client{Protocol: NBD, Addr: netip.MustParseAddr(addr), Remote: addr + ":1", TLS: names, Privileged: true}
 }
 
 func atSocket(pid int) Client { return Client{Protocol: NBD, Process: pid, Remote: "unix:1"} }
 
 func initiatorAt(addr, name, user string) Client {
-	return Client{Protocol: ISCSI, Addr: netip.MustParseAddr(addr), Remote: addr + ":2", Initiator: name, User: user}
+	return Client{Protocol: ISCSI, Addr: netip.MustParseAddr(addr), Remote: addr + ":2", Initiator: name, User: user, Privileged: true}
 }

@@ -18,6 +18,12 @@ var ErrRule = errkind.Invalid.Errorf("access rule is not valid")
 // Unix is the entry of Hosts that stands for the Unix sockets of this machine.
 const Unix = "unix"
 
+// everywhere and thisComputer are lists for Rules.Hosts. api.AllHosts expands to the former.
+var (
+	everywhere   = []string{"0.0.0.0/0", "::/0", Unix}
+	thisComputer = []string{"127.0.0.0/8", "::1", Unix}
+)
+
 const (
 	entriesMax   = 256 // per kind of rule
 	secretMin    = 12  // bytes; RFC 7143, section 9.2.1: at least 96 bits
@@ -46,7 +52,7 @@ type User struct {
 	Secret   Secret
 }
 
-// Rules are the access rules of one volume. The zero value admits every client.
+// Rules are the access rules of one volume. The zero value admits only trusted clients.
 type Rules struct {
 	Initiators []Entry
 	Users      []User
@@ -58,11 +64,24 @@ type Rules struct {
 	Revision   uint64
 
 	RequireAuth bool // a protocol that can check neither Users nor TLS is closed; false if both are empty
+	Unconfirmed bool // Hosts is from Table.RecordReach, and not from an operator
 }
 
-// open reports whether the rules admit every client.
-func (r *Rules) open() bool {
+// Empty reports whether the rules name nobody.
+func (r *Rules) Empty() bool {
 	return len(r.Initiators)+len(r.Users)+len(r.TLS)+len(r.Hosts) == 0
+}
+
+// OnlyUsers reports whether the rules name CHAP users and nothing else.
+func (r *Rules) OnlyUsers() bool {
+	return len(r.Users) > 0 && len(r.Initiators)+len(r.TLS)+len(r.Hosts) == 0
+}
+
+// LocalOver reports whether protocol d admits the trusted clients, and nobody else. That holds
+// without rules. It also holds for NBD beside a generated secret, so that the tools and VMs on the
+// gateway's own computer can use a new volume.
+func (r *Rules) LocalOver(d Protocol) bool {
+	return r.Empty() || (d == NBD && r.OnlyUsers() && !r.RequireAuth)
 }
 
 // Allows reports whether the volume is available over protocol d: it has no rules, or that frontend
@@ -73,7 +92,7 @@ func (r *Rules) Allows(d Protocol) bool {
 		return len(r.Users) > 0
 	case r.RequireAuth:
 		return len(r.TLS) > 0
-	case r.open() || len(r.Hosts) > 0:
+	case r.Empty() || len(r.Hosts) > 0:
 		return true
 	case d == ISCSI:
 		return len(r.Initiators)+len(r.Users) > 0
@@ -96,11 +115,31 @@ var initiatorName = regexp.MustCompile(`^(iqn\.[0-9]{4}-[0-9]{2}\.[!-+\--~]+|eui
 // normalize converts names to their canonical form and rejects invalid rules.
 func (r *Rules) normalize() error {
 	r.RequireAuth = r.RequireAuth && len(r.Users)+len(r.TLS) > 0
+	r.Unconfirmed = r.Unconfirmed && len(r.Hosts) > 0
+	r.Hosts = expandAll(r.Hosts)
+
 	errs := []error{
 		api.At("initiators", entries("initiator", r.Initiators, normalInitiator)), api.At("tls", entries("TLS name", r.TLS, normalTLS)),
 		api.At("hosts", entries("host", r.Hosts, normalHost)), api.At("users", r.checkUsers()),
 	}
 	return errors.Join(errs...)
+}
+
+// expandAll replaces api.AllHosts by the entries that it stands for. One of them that the list
+// already has keeps its own permission.
+func expandAll(hosts []Entry) []Entry {
+	i := slices.IndexFunc(hosts, func(e Entry) bool { return e.Name == api.AllHosts })
+	if i < 0 {
+		return hosts
+	}
+
+	var expanded []Entry
+	for _, name := range everywhere {
+		if !slices.ContainsFunc(hosts, func(e Entry) bool { return e.Name == name }) {
+			expanded = append(expanded, Entry{Name: name, ReadOnly: hosts[i].ReadOnly})
+		}
+	}
+	return slices.Concat(hosts[:i], expanded, hosts[i+1:])
 }
 
 // entries normalizes the names in list in place, and rejects invalid names, duplicates and overlong
@@ -147,7 +186,12 @@ func normalHost(s string) (string, error) {
 	}
 	p, err := Prefix(s)
 	if err != nil {
-		return "", fmt.Errorf("want an address, a network such as 10.1.0.0/16, or %s", Unix)
+		return "", fmt.Errorf("want an address, a network such as 10.1.0.0/16, %s, or %s", Unix, api.AllHosts)
+	}
+
+	// The output of ip address has this form, and whoever copies it from there means one host.
+	if p != p.Masked() {
+		return "", fmt.Errorf("write %s for that one host, or %s for its whole network", p.Addr(), p.Masked())
 	}
 	if p.IsSingleIP() {
 		return p.Addr().String(), nil
@@ -161,8 +205,7 @@ func Prefix(s string) (netip.Prefix, error) {
 		a = a.Unmap()
 		return netip.PrefixFrom(a, a.BitLen()), nil
 	}
-	p, err := netip.ParsePrefix(s)
-	return p.Masked(), err
+	return netip.ParsePrefix(s)
 }
 
 func (r *Rules) checkUsers() error {

@@ -13,7 +13,7 @@ const longSecret = "a secret of the test"
 func TestNormalize(t *testing.T) {
 	r := Rules{
 		Initiators: []Entry{{Name: "IQN.1993-08.org.debian:01:ABC"}, {Name: "eui.0123456789abcdef"}, {Name: "iqn.2008-11.org.linux-kvm:my_vm"}},
-		Hosts:      []Entry{{Name: "10.1.2.3/16"}, {Name: "::ffff:10.0.0.1"}, {Name: "2001:db8::1"}, {Name: Unix, ReadOnly: true}},
+		Hosts:      []Entry{{Name: "10.1.0.0/16"}, {Name: "::ffff:10.0.0.1"}, {Name: "2001:db8::1"}, {Name: Unix, ReadOnly: true}},
 		Users:      []User{{Name: "alice", Secret: longSecret}},
 		Mutual:     &User{Name: "target", Secret: longSecret + "!"},
 		TLS:        []Entry{{Name: "web.example.org"}},
@@ -29,6 +29,20 @@ func TestNormalize(t *testing.T) {
 	want := []Entry{{Name: "10.1.0.0/16"}, {Name: "10.0.0.1"}, {Name: "2001:db8::1"}, {Name: Unix, ReadOnly: true}}
 	if !reflect.DeepEqual(r.Hosts, want) {
 		t.Errorf("hosts %+v, want %+v", r.Hosts, want)
+	}
+}
+
+// An address with the length of its network could mean either, and the refusal says how to write both.
+func TestAddressWithAPrefixLength(t *testing.T) {
+	for entry, meanings := range map[string][]string{
+		"10.1.0.5/16":    {"10.1.0.5 for", "10.1.0.0/16 for"},
+		"2001:db8::5/64": {"2001:db8::5 for", "2001:db8::/64 for"},
+	} {
+		r := Rules{Hosts: []Entry{{Name: entry}}}
+		err := r.normalize()
+		if !errors.Is(err, ErrRule) || !strings.Contains(err.Error(), meanings[0]) || !strings.Contains(err.Error(), meanings[1]) {
+			t.Errorf("%s: %v", entry, err)
+		}
 	}
 }
 
@@ -77,10 +91,12 @@ func TestCheck(t *testing.T) {
 	const iqn = "iqn.2026-11.io:one"
 	users := []User{{Name: "alice", Secret: longSecret}, {Name: "bob", Secret: longSecret, ReadOnly: true}}
 	rules := map[string]Rules{
-		"open":       {},
+		"none":       {},
+		"all":        {Hosts: expandAll([]Entry{{Name: "all", ReadOnly: true}, {Name: Unix}})},
+		"generated":  {Users: users},
 		"reading":    {ReadOnly: true},
 		"initiators": {Initiators: []Entry{{Name: iqn}, {Name: "iqn.2026-11.io:two", ReadOnly: true}}},
-		"users":      {Users: users},
+		"users":      {Users: users, RequireAuth: true},
 		"both":       {Initiators: []Entry{{Name: iqn}}, Users: users},
 		"tls":        {TLS: []Entry{{Name: "web"}, {Name: "backup", ReadOnly: true}}},
 		"hosts":      {Hosts: []Entry{{Name: "10.0.0.0/8"}, {Name: "10.9.0.0/16", ReadOnly: true}, {Name: Unix}}},
@@ -92,9 +108,17 @@ func TestCheck(t *testing.T) {
 		client Client
 		want   string
 	}{
-		{"open", nbdAt("10.0.0.1"), "rw"},
-		{"open", initiatorAt("10.0.0.1", iqn, ""), "rw"},
-		{"open", atSocket(7), "rw"},
+		{"none", stranger(nbdAt("10.0.0.1")), "no"},
+		{"none", stranger(initiatorAt("127.0.0.1", iqn, "")), "no"},
+		{"none", initiatorAt("127.0.0.1", iqn, ""), "rw"},
+		{"none", atSocket(7), "rw"},
+		{"all", stranger(nbdAt("10.0.0.1")), "ro"},
+		{"all", stranger(nbdAt("fe80::1%eth0")), "ro"},
+		{"all", atSocket(7), "rw"},
+		{"generated", nbdAt("127.0.0.1"), "rw"},
+		{"generated", stranger(nbdAt("127.0.0.1")), "no"},
+		{"generated", initiatorAt("127.0.0.1", iqn, ""), "no"},
+		{"reading", stranger(nbdAt("10.0.0.1")), "no"},
 		{"reading", nbdAt("10.0.0.1"), "ro"},
 		{"initiators", initiatorAt("10.0.0.1", "IQN.2026-11.IO:ONE", ""), "rw"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", ""), "ro"},

@@ -60,10 +60,10 @@ type Table struct {
 		last     uint64
 		changed  chan struct{} // closed and replaced when a session ends or rules change
 
-		closedByDefault map[ident.UUID]bool
-		rulesLost       map[ident.UUID]bool                // see CloseUntilSet
-		inRulesFile     map[ident.UUID]bool                // the other records are in defaultsDir
-		ofGroup         map[ident.UUID]map[ident.UUID]bool // the keys of the records, by the group from which they were copied
+		seen        map[ident.UUID]map[string]bool     // see noteSeenLocked
+		rulesLost   map[ident.UUID]bool                // see CloseUntilSet
+		inRulesFile map[ident.UUID]bool                // the other records are in defaultsDir
+		ofGroup     map[ident.UUID]map[ident.UUID]bool // the keys of the records, by the group from which they were copied
 	}
 }
 
@@ -129,7 +129,8 @@ func Open(files durable.Files, dir string, repaired func(text string)) (*Table, 
 	}
 
 	t := &Table{files: files, dir: dir, key: key, leave: detachTimeout}
-	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
+	t.mu.records = make(map[ident.UUID]record)
+	t.mu.seen = make(map[ident.UUID]map[string]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved = make(map[ident.UUID]string)
 	t.mu.withheld = make(map[ident.UUID]bool)
@@ -170,13 +171,8 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	if t.mu.withheld[volume] {
 		return false, &Refusal{Busy: true, Text: "volume " + name + " is closed until its access rules have been loaded from the provider"}
 	}
-	if t.rulesLostLocked(volume) && !t.mu.closedByDefault[volume] && !c.trusted() {
+	if t.rulesLostLocked(volume) && !c.trusted() {
 		return false, refuse("%s", RulesLostText(base(name)))
-	}
-
-	if t.localOnlyLocked(volume) && !c.trusted() {
-		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers and users; %s", base(name),
-			api.Step("to grant access, run", "weir volume access set "+shell.Word(base(name))+" --host "+shell.Word(c.Addr.Unmap().String())))
 	}
 
 	r := t.rulesLocked(volume)
@@ -238,6 +234,9 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	}
 
 	rules := t.rulesLocked(volume)
+	if rules.Unconfirmed {
+		t.noteSeenLocked(volume, c)
+	}
 
 	p = &Session{
 		Volume: volume,

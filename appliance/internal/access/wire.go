@@ -24,7 +24,7 @@ func (v Volume) ToWire() *rpc.VolumeAccess {
 		Revision:    r.Revision,
 		ReadOnly:    r.ReadOnly,
 		Sharing:     r.Sharing,
-		Hosts:       entries(r.Hosts),
+		Hosts:       entries(r.storedHosts()),
 		Initiators:  entries(r.Initiators),
 		Tls:         entries(r.TLS),
 		RequireAuth: r.RequireAuth,
@@ -62,11 +62,11 @@ func FromWire(m *rpc.VolumeAccess) (Volume, error) {
 		Revision:    m.GetRevision(),
 		ReadOnly:    m.GetReadOnly(),
 		Sharing:     m.GetSharing(),
-		Hosts:       entries(m.GetHosts()),
 		Initiators:  entries(m.GetInitiators()),
 		TLS:         entries(m.GetTls()),
 		RequireAuth: m.GetRequireAuth(),
 	}
+	r.setStoredHosts(entries(m.GetHosts()))
 
 	for _, u := range m.GetUsers() {
 		r.Users = append(r.Users, User{Name: u.GetName(), ReadOnly: u.GetReadOnly(), Secret: Secret(u.GetSecret())})

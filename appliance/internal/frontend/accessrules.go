@@ -29,7 +29,7 @@ func (s *Servers) Access(_ context.Context, volume string) (api.Access, error) {
 	if err != nil {
 		return api.Access{}, err
 	}
-	return s.describeRules(name, id, s.admission.table.Rules(id)), nil
+	return s.describeRules(name, s.admission.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
@@ -48,11 +48,7 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
 
-	if in.RequireAuth == nil { // an older client must not open a protocol unknowingly
-		in.RequireAuth = new(s.admission.table.Rules(id).RequireAuth)
-	}
-
-	r, err := s.admission.table.Set(ctx, id, name, accessRulesOf(in))
+	r, err := s.admission.table.Set(ctx, id, name, changedRules(s.admission.table.Rules(id), in))
 	if err != nil {
 		return api.Access{}, apierr.Wrap(err)
 	}
@@ -64,16 +60,37 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 		}
 	}
 
-	out := s.describeRules(name, id, r)
+	out := s.describeRules(name, r)
 	if out.Warning != "" {
 		s.proc.Event("warning", "access.open", api.Step(out.Warning+"; to restrict it", api.RequireAuthCommand(name)))
 	}
 	return out, nil
 }
 
-func (s *Servers) describeRules(name string, volume ident.UUID, r access.Rules) api.Access {
+// changedRules returns the rules that a request asks for, where the volume now has old.
+func changedRules(old access.Rules, in api.Access) access.Rules {
+	r := accessRulesOf(in)
+
+	// Another change, such as that of sharing, does not confirm the hosts. The first rule of another
+	// kind replaces them, because they would keep the other protocol open.
+	r.Unconfirmed = in.Unconfirmed && old.Unconfirmed && slices.Equal(r.Hosts, old.Hosts)
+	if narrowed := r.Confirmed(); !narrowed.Empty() {
+		r = narrowed
+	}
+
+	// A secret closes the protocol that cannot check it. Only a protocol that was open beside a secret
+	// stays so, because hosts may be using it.
+	if in.RequireAuth == nil && len(r.Users)+len(r.TLS) > 0 {
+		wasOpen := describeAccess(old).Unauthenticated() != ""
+		staysLocal := old.OnlyUsers() && !old.RequireAuth && r.OnlyUsers()
+		r.RequireAuth = !wasOpen && !staysLocal
+	}
+
+	return r
+}
+
+func (s *Servers) describeRules(name string, r access.Rules) api.Access {
 	a := describeAccess(r)
-	a.LocalOnly = s.admission.table.LocalOnly(volume)
 	at := s.proc.Addresses()
 	a.Protocols, a.Warning = effectiveAccess(a, at), bypassWarning(name, a, at)
 	return a
@@ -129,12 +146,14 @@ func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
 // describeAccess converts rules for the API, without their secrets.
 func describeAccess(r access.Rules) api.Access {
 	out := api.Access{
-		Initiators: entriesAs[api.AccessEntry](r.Initiators),
-		TLS:        entriesAs[api.AccessEntry](r.TLS),
-		Hosts:      entriesAs[api.AccessEntry](r.Hosts),
-		ReadOnly:   r.ReadOnly,
-		Sharing:    r.Sharing,
-		Revision:   r.Revision,
+		Initiators:  entriesAs[api.AccessEntry](r.Initiators),
+		TLS:         entriesAs[api.AccessEntry](r.TLS),
+		Hosts:       entriesAs[api.AccessEntry](r.Hosts),
+		ReadOnly:    r.ReadOnly,
+		Sharing:     r.Sharing,
+		Revision:    r.Revision,
+		LocalOnly:   r.Empty(),
+		Unconfirmed: r.Unconfirmed,
 	}
 
 	if r.RequireAuth {
@@ -154,7 +173,7 @@ func describeAccess(r access.Rules) api.Access {
 // iscsiAccess returns the part of a volume's rules that the iSCSI target checks itself. AttachISCSI
 // checks the rest.
 func iscsiAccess(r access.Rules) iscsi.Access {
-	var out iscsi.Access
+	out := iscsi.Access{Hidden: r.LocalOver(access.NBD)}
 	for _, e := range r.Initiators {
 		out.Initiators = append(out.Initiators, e.Name)
 	}
@@ -193,7 +212,7 @@ func openNodeAccess(s *daemon.Process) (*access.Table, error) {
 	dir := filepath.Join(s.Config.Data, "access")
 	table, err := access.OpenCopy(s.Files, dir, func(text string) { s.Event("warning", "provider.repaired", text) })
 	if err != nil {
-		return nil, api.Advise(err, "move the directory %s away and start again; clones are open to all hosts until their gateways have sent the rules again", dir)
+		return nil, api.Advise(err, "move the directory %s away and start again; clones are closed to other computers until their gateways have sent the rules again", dir)
 	}
 	return table, nil
 }
@@ -273,11 +292,11 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 }
 
 // MissingHypervisorRule is access.Table.MissingHypervisorRule for the clones at a provider node.
-func (s *Servers) MissingHypervisorRule(group, volume ident.UUID, machine bool) (host string) {
+func (s *Servers) MissingHypervisorRule(group, volume ident.UUID, _ bool) (host string) {
 	if s.proc.CheckStarted() != nil { // the rules are not loaded yet
 		return ""
 	}
-	return s.admission.table.MissingHypervisorRule(access.Key(group, volume), machine, s.proc.Addresses().NBDListeners)
+	return s.admission.table.MissingHypervisorRule(access.Key(group, volume), s.proc.Addresses().NBDListeners)
 }
 
 // attachable reports whether any client could meet the rules at a machine's servers.

@@ -110,7 +110,9 @@ func addressOf(a net.Addr) netip.Addr {
 // authorize is called by the NBD server before it reveals an export.
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
 	c := nbdClient(p)
-	c.Privileged = g.privileged(e.Owner, p.Addr)
+	if rules := g.table.Rules(e.Owner); rules.LocalOver(access.NBD) {
+		c.Privileged = privileged(p.Addr, p.Local)
+	}
 	ro, err := g.table.Check(e.Owner, e.Name, c)
 	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, c, err)
 }
@@ -118,7 +120,7 @@ func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) 
 // attachNBD is called by the NBD server before a client's first request.
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
-	c.Privileged = g.privileged(a.Export.Owner, a.Peer.Addr)
+	c.Privileged = privileged(a.Peer.Addr, a.Peer.Local)
 	c.SocketOwner = g.socketOwner(a.Export.Name, a.Peer.Addr)
 	c.Outdated = g.isOutdated(a.Export.Name)
 
@@ -140,7 +142,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	g := s.admission
 	name := a.Target.Alias
 	c := iscsiClient(a)
-	c.Privileged = g.privileged(a.Target.Owner, a.Peer)
+	c.Privileged = privileged(a.Peer, a.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer)
 	c.Outdated = g.isOutdated(name)
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/target"
@@ -27,29 +27,29 @@ func (s *Servers) StartForClones() error {
 		return err
 	}
 
-	s.clones = machineClones{s.clones, s.proc, s.groups.Cluster, rules}
-	s.groups.Cluster.OnPoll(func() { s.clones.CloneDevices() }) // also records the clones that no client has asked for
 	s.admit(rules)
 
-	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.proc.Config.ServeNBD); err != nil {
+	ports, err := s.listen("serve-", " for clones", s.proc.Config.ServeNBD, s.proc.Config.ServeISCSI)
+	if err != nil {
 		return err
 	}
 
-	if s.proc.Config.ServeISCSI != config.Off {
-		list, err := s.proc.Listeners("serve-iscsi", "iSCSI target for clones", s.proc.Config.ServeISCSI)
-		if err != nil {
-			return err
-		}
+	s.upgradeCloneRules(ports)
+	if err := s.startNBD(cloneExports{s.clones}, "NBD server for clones", ports.nbd); err != nil {
+		return errors.Join(err, daemon.CloseAll(ports.iscsi))
+	}
 
+	if len(ports.iscsi) > 0 {
 		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{
 			MemoryTotal: s.proc.Memory.ISCSI,
 			Logger:      s.proc.Log.With("component", "iscsi"),
 			Attach:      s.AttachISCSI,
 			Denied:      s.admission.deniedISCSI,
+			SeesHidden:  privileged,
 		})
 
-		s.serve("iSCSI target for clones", list, s.iscsi)
-		s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
+		s.serve("iSCSI target for clones", ports.iscsi, s.iscsi)
+		s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(ports.iscsi) })
 	}
 
 	s.WarnExposed()
@@ -121,9 +121,7 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 func (t cloneTargets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
 	for _, d := range t.exports.clones.CloneDevices() {
-		info := t.info(d)
-		info.Access = listedAccess(t.access, info.Owner)
-		out = append(out, info)
+		out = append(out, t.info(d))
 	}
 	return out
 }

@@ -12,12 +12,15 @@ import (
 // effectiveAccess says who may attach a volume over each protocol.
 func effectiveAccess(a api.Access, at api.Addresses) []api.ProtocolAccess {
 	var out []api.ProtocolAccess
+	rules := accessRulesOf(a)
 	for _, protocol := range []string{api.ProtocolISCSI, api.ProtocolNBD} {
 		p := api.ProtocolAccess{Protocol: protocol}
 		onlyUnix := len(a.Hosts) > 0 && len(networksOf(a)) == 0
 		switch {
 		case listenersOf(protocol, at) == "":
 			p.Text = "closed, because this daemon does not serve it"
+		case rules.LocalOver(access.Protocol(protocol)):
+			p.Open, p.Text = true, "open only to privileged clients on this computer"
 		case !a.Admits(protocol) && a.RequiresAuth():
 			p.Text = "closed, because the rules require authentication, and have none for this protocol"
 		case !a.Admits(protocol), protocol == api.ProtocolISCSI && onlyUnix:
@@ -33,16 +36,12 @@ func effectiveAccess(a api.Access, at api.Addresses) []api.ProtocolAccess {
 }
 
 func admittedText(a api.Access, protocol string, at api.Addresses) string {
-	if a.LocalOnly {
-		return "open to privileged clients on this computer"
-	}
-
 	overISCSI := protocol == api.ProtocolISCSI
 	text := "open to every host"
 	if overISCSI && len(a.Initiators) > 0 {
 		text = "open to the listed initiators"
 	}
-	if len(a.Hosts) > 0 {
+	if len(a.Hosts) > 0 && !a.AnyAddress() {
 		text += " at the listed addresses"
 	}
 

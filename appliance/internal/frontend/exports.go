@@ -3,7 +3,6 @@ package frontend
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"sync"
 	"weak"
@@ -216,7 +215,7 @@ func (t *targets) List() []iscsi.TargetInfo {
 			Alias:  v.Name(),
 			ID:     id,
 			Owner:  id,
-			Access: listedAccess(t.access, id),
+			Access: iscsiAccess(t.access.Rules(id)),
 		})
 	}
 
@@ -227,18 +226,9 @@ func (t *targets) List() []iscsi.TargetInfo {
 			Alias:  d.Name(),
 			ID:     d.ID(),
 			Owner:  owner,
-			Access: listedAccess(t.access, owner),
+			Access: iscsiAccess(t.access.Rules(owner)),
 		})
 	}
 
 	return out
-}
-
-// listedAccess returns who may discover a target. A volume that is closed to other computers is
-// hidden from them.
-func listedAccess(table *access.Table, volume ident.UUID) iscsi.Access {
-	if table.LocalOnly(volume) {
-		return iscsi.Access{Hosts: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}}
-	}
-	return iscsiAccess(table.Rules(volume))
 }

@@ -6,21 +6,25 @@ import (
 	"os/user"
 	"slices"
 	"strconv"
-
-	"github.com/weirstor/weir/intercept/ident"
 )
 
 // qemuUsers are the users under which the distributions' libvirt runs QEMU.
 var qemuUsers = []string{"libvirt-qemu", "qemu"}
 
 // privileged reports whether a client has connected over loopback as root, as the daemon's user, or
-// as libvirt's QEMU. The look-up takes milliseconds, so it is skipped for the volumes whose access
-// does not depend on it.
-func (g *admission) privileged(volume ident.UUID, client net.Addr) bool {
-	if !addressOf(client).IsLoopback() || !g.table.ClosedByDefault(volume) {
+// as libvirt's QEMU. server is the other end of its connection.
+func privileged(client, server net.Addr) bool {
+	if !addressOf(client).IsLoopback() {
 		return false
 	}
-	owners := socketsAt(client.(*net.TCPAddr).AddrPort())
+
+	from, to := client.(*net.TCPAddr).AddrPort(), server.(*net.TCPAddr).AddrPort()
+	if s, found := connectedSocket(from, to); found {
+		return !unprivileged(s)
+	}
+
+	// The kernel has no sock_diag, or the socket is bound to an interface.
+	owners := socketsAt(from)
 	return len(owners) > 0 && !slices.ContainsFunc(owners, unprivileged)
 }
 

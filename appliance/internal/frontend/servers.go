@@ -61,12 +61,16 @@ func New(p *daemon.Process, groups *group.Set, set Clones) *Servers {
 func (s *Servers) StartForVolumes(of *group.Shared) error {
 	s.admit(of.Access)
 
-	if err := s.startNBD(s.VolumeExports(), "nbd", "NBD server", s.proc.Config.NBD); err != nil {
+	ports, err := s.listen("", "", s.proc.Config.NBD, s.proc.Config.ISCSI)
+	if err != nil {
 		return err
 	}
-	if err := s.startISCSI(of); err != nil {
-		return err
+
+	s.upgradeVolumeRules(of, ports)
+	if err := s.startNBD(s.VolumeExports(), "NBD server", ports.nbd); err != nil {
+		return errors.Join(err, daemon.CloseAll(ports.iscsi))
 	}
+	s.startISCSI(of, ports.iscsi)
 
 	s.WarnExposed()
 	s.proc.Closers.Every("checks of the sessions", sessionCheckInterval, func(context.Context) {
@@ -113,11 +117,25 @@ func (s *Servers) DropSessions(ctx context.Context, v *intercept.Volume, why str
 	return func() { table.Reopen(id) }, err
 }
 
-// startNBD opens the NBD server. name, title and addresses are passed to Process.Listeners.
-func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
-	list, err := s.proc.Listeners(name, title, addresses)
-	if err != nil || len(list) == 0 {
-		return err
+// ports are the listeners of both frontends.
+type ports struct{ nbd, iscsi []net.Listener }
+
+// listen opens the configured addresses, without accepting clients yet. prefix and suffix complete
+// the name and the title for Process.Listeners.
+func (s *Servers) listen(prefix, suffix, nbdAt, iscsiAt string) (p ports, err error) {
+	if p.nbd, err = s.proc.Listeners(prefix+"nbd", "NBD server"+suffix, nbdAt); err != nil {
+		return p, err
+	}
+	if p.iscsi, err = s.proc.Listeners(prefix+"iscsi", "iSCSI target"+suffix, iscsiAt); err != nil {
+		return p, errors.Join(err, daemon.CloseAll(p.nbd))
+	}
+	return p, nil
+}
+
+// startNBD runs the NBD server on the listeners, or closes them if it fails.
+func (s *Servers) startNBD(e nbd.Exports, title string, list []net.Listener) (err error) {
+	if len(list) == 0 {
+		return nil
 	}
 
 	opt := nbd.Options{
@@ -144,10 +162,9 @@ func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 	return nil
 }
 
-func (s *Servers) startISCSI(of *group.Shared) error {
-	list, err := s.proc.Listeners("iscsi", "iSCSI target", s.proc.Config.ISCSI)
-	if err != nil || len(list) == 0 {
-		return err
+func (s *Servers) startISCSI(of *group.Shared, list []net.Listener) {
+	if len(list) == 0 {
+		return
 	}
 
 	first, all := addressesOf(list)
@@ -163,6 +180,7 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 		SaveAllReservations: s.proc.InPair,
 		BeforeReply:         s.proc.BeforeReply,
 		Denied:              s.admission.deniedISCSI,
+		SeesHidden:          privileged,
 	})
 
 	s.serve("iSCSI target", list, s.iscsi)
@@ -172,8 +190,6 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 			at.ISCSI, _, _ = strings.Cut(portals, ",")
 		}
 	})
-
-	return nil
 }
 
 // SaveReservations brings the stored SCSI reservations up to date after the gateway has entered or
@@ -336,7 +352,7 @@ const exposedWarningsMax = 5
 func (s *Servers) WarnExposed() {
 	open := 0
 	look := func(name string, id ident.UUID) {
-		if text, action := api.Exposure(name, s.describeRules(name, id, s.admission.table.Rules(id)), s.proc.Addresses()); text != "" {
+		if text, action := api.Exposure(name, s.describeRules(name, s.admission.table.Rules(id)), s.proc.Addresses()); text != "" {
 			if open++; open <= exposedWarningsMax {
 				s.proc.Event("warning", "access.open", api.Step(text+"; to restrict it", action))
 			}
@@ -344,14 +360,8 @@ func (s *Servers) WarnExposed() {
 	}
 
 	if s.proc.HasGateway() {
-		volumes := s.groups.Volumes()
-		for _, v := range volumes {
+		for _, v := range s.groups.Volumes() {
 			look(v.Name(), v.ID().UUID)
-		}
-		// An appliance always listens on the network, and its form for a volume proposes access
-		// rules.
-		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 && !s.proc.OnAppliance() {
-			s.proc.Event("warning", "access.open", api.NewVolumesExposed(at))
 		}
 	} else {
 		for _, d := range s.clones.CloneDevices() {

@@ -3,11 +3,15 @@ package frontend
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"math"
 	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // socket is a connected TCP socket on this computer.
@@ -15,6 +19,43 @@ type socket struct {
 	remote netip.AddrPort
 	uid    string
 	inode  string
+}
+
+// connectedSocket asks the kernel for the socket with the given ends. Unlike socketsAt, it takes the
+// same short time with any number of sockets, and never skips one. See sock_diag(7).
+func connectedSocket(local, remote netip.AddrPort) (_ socket, found bool) {
+	// The offsets in struct inet_diag_req_v2, and in struct inet_diag_msg.
+	const localPort, remotePort, localAddress, remoteAddress, cookie, requestSize = 8, 10, 12, 28, 48, 56
+	const state, uid, inode, replySize = 1, 64, 68, 72
+
+	request := []byte{0: unix.AF_INET6, 1: unix.IPPROTO_TCP, requestSize - 1: 0}
+	if local.Addr().Unmap().Is4() {
+		request[0] = unix.AF_INET
+	}
+	binary.BigEndian.PutUint16(request[localPort:], local.Port())
+	binary.BigEndian.PutUint16(request[remotePort:], remote.Port())
+	copy(request[localAddress:], local.Addr().Unmap().AsSlice())
+	copy(request[remoteAddress:], remote.Addr().Unmap().AsSlice())
+	binary.NativeEndian.PutUint64(request[cookie:], math.MaxUint64) // INET_DIAG_NOCOOKIE
+
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return socket{}, false
+	}
+	defer conn.Close()
+
+	header := netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request}
+	replies, err := conn.Execute(netlink.Message{Header: header, Data: request})
+	if err != nil || len(replies) != 1 || len(replies[0].Data) < replySize {
+		return socket{}, false
+	}
+
+	// Without such a connection, the kernel answers with a listener at the local address. A closed
+	// socket has no inode, and is reported as root's.
+	reply := replies[0].Data
+	number := func(at int) string { return strconv.FormatUint(uint64(binary.NativeEndian.Uint32(reply[at:])), 10) }
+	s := socket{remote: remote, uid: number(uid), inode: number(inode)}
+	return s, reply[state] != unix.BPF_TCP_LISTEN && s.inode != "0"
 }
 
 // socketsAt returns the connected TCP sockets with a local address. Connections to different

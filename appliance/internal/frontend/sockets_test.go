@@ -2,9 +2,36 @@ package frontend
 
 import (
 	"net"
+	"slices"
 	"syscall"
 	"testing"
 )
+
+// The kernel names the client's socket, and never a closed one, which it reports as root's.
+func TestConnectedSocket(t *testing.T) {
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	client, err := net.Dial("tcp", server.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	from, to := client.LocalAddr().(*net.TCPAddr).AddrPort(), server.Addr().(*net.TCPAddr).AddrPort()
+	if got, found := connectedSocket(from, to); !found || !slices.Contains(socketsAt(from), got) {
+		t.Errorf("found %v: %+v, want one of %+v", found, got, socketsAt(from))
+	}
+	if got, found := connectedSocket(to, to); found {
+		t.Errorf("the listener counts as a connection: %+v", got)
+	}
+
+	if err := client.Close(); err != nil || privileged(client.LocalAddr(), server.Addr()) {
+		t.Errorf("a closed socket is privileged: %v", err)
+	}
+}
 
 // A client is found although another connection has the same local address, which Linux allows for
 // different servers.

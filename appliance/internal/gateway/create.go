@@ -13,12 +13,14 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/group/settings"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -199,11 +201,7 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 			return err
 		}
 
-		if _, err := g.Path.CreateVolume(intercept.VolumeSpec{
-			Name:      v.Name,
-			Size:      int64(v.Size),
-			BlockSize: v.BlockSize,
-		}); err != nil {
+		if err := gw.makeVolume(g, v); err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 
@@ -212,6 +210,31 @@ func (gw *Gateway) makeVolumes(g *group.Group, volumes []config.Volume) error {
 
 	g.RecordVolumes()
 	return nil
+}
+
+// makeVolume stores the access rules first, because a later start leaves an existing volume unchanged.
+func (gw *Gateway) makeVolume(g *group.Group, v config.Volume) error {
+	id := ident.NewVolumeID()
+	gw.shared.NoteNew(id.UUID)
+
+	var rules access.Rules
+	for _, host := range gw.proc.Config.VolumeHosts {
+		name, readOnly := strings.CutSuffix(host, ",ro")
+		rules.Hosts = append(rules.Hosts, access.Entry{Name: name, ReadOnly: readOnly})
+	}
+	if !rules.Empty() {
+		if _, err := gw.shared.Access.Set(gw.life, id.UUID, v.Name, rules); err != nil {
+			return err
+		}
+	}
+
+	_, err := g.Path.CreateVolume(intercept.VolumeSpec{
+		ID:        id,
+		Name:      v.Name,
+		Size:      int64(v.Size),
+		BlockSize: v.BlockSize,
+	})
+	return err
 }
 
 // checkDisksUnused refuses to create a configured volume if its configured standby disk holds an

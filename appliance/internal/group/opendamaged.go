@@ -73,8 +73,8 @@ func (g *Shared) openFile() (*Stored[GatewayFile], error) {
 	return file, err
 }
 
-// openAccess opens the access rules. It fails if they are lost, because every host could then
-// attach every volume.
+// openAccess opens the access rules. It fails if they are lost, because all hosts would then be
+// refused without an explanation.
 func (g *Shared) openAccess() (*access.Table, error) {
 	dir := filepath.Join(g.Proc.Config.Data, "access")
 	marker, missing := filepath.Join(dir, startEmptyName), access.Missing(dir)
@@ -82,7 +82,7 @@ func (g *Shared) openAccess() (*access.Table, error) {
 		mkdirErr := g.Proc.Files.MkdirAll(dir)
 		return nil, errors.Join(api.WithAdvice(fmt.Errorf("the access rules in %s are missing", dir),
 			api.Step("the data of the volumes is not affected. Put back the directory, or restore it from a backup of the configuration. Otherwise run "+
-				"this command, start, and set the rules again at once, because until then every host may attach every volume", "touch "+shell.Word(marker))),
+				"this command, start, and set the rules again; until then, the volumes are closed to other computers", "touch "+shell.Word(marker))),
 			mkdirErr)
 	}
 
@@ -96,6 +96,13 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	}
 	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
 		return nil, err
+	}
+
+	// The upgrade must not take lost rules for rules that were never set.
+	if file := g.File.Get(); missing && file.HasAccessRules && !file.ClosesVolumes {
+		if err := g.File.Change(func(f *GatewayFile) { f.ClosesVolumes = true }); err != nil {
+			return nil, err
+		}
 	}
 
 	g.noteAccessRules(!missing)

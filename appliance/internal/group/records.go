@@ -33,6 +33,10 @@ type GatewayFile struct {
 
 	HasAccessRules bool `json:"has_access_rules,omitempty"` // tells lost access rules from rules that were never set
 
+	// ClosesVolumes means that a volume without access rules is closed. Release 0.8.0, in which such a
+	// volume is open, drops this field when it starts.
+	ClosesVolumes bool `json:"closes_volumes,omitempty"`
+
 	DeletedVolumes []string `json:"deleted_volumes,omitempty"` // names that the configuration still has, and that an operator has deleted
 
 	// Unrestored lists the cluster's groups whose restore has failed or was canceled. This gateway
@@ -154,7 +158,7 @@ func OpenGatewayFile(files durable.Files, dir string, repaired func(text string)
 	r, err := readRecord[GatewayFile](files, path, repaired)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		err = r.Change(func(f *GatewayFile) { f.ID = ident.NewUUID() })
+		err = r.Change(func(f *GatewayFile) { f.ID, f.ClosesVolumes = ident.NewUUID(), true })
 	case err == nil && r.Get().ID.IsZero():
 		err = fmt.Errorf("%s is damaged: it has no id", path)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -42,6 +43,16 @@ type Shared struct {
 	shippers     *replicate.Pool
 	limit        rpc.Limit // shared by all groups without a limit of their own
 	codec        codec.Options
+	created      sync.Map // has the ID of each configured volume that this process has created
+}
+
+// NoteNew records that this process has created a configured volume.
+func (g *Shared) NoteNew(volume ident.UUID) { g.created.Store(volume, true) }
+
+// IsNew reports whether NoteNew was called for a volume.
+func (g *Shared) IsNew(volume ident.UUID) bool {
+	_, isNew := g.created.Load(volume)
+	return isNew
 }
 
 // Owner does for a group the things that involve other groups. The gateway implements it.

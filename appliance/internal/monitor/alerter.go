@@ -218,6 +218,7 @@ func (a *Alerter) facts(now time.Time, st api.Status) *alerts.Facts {
 		f.Twins = a.hosts.DuplicateInitiators(now)
 	}
 
+	f.Unconfirmed = a.hosts.UnconfirmedAccess()
 	if a.OverdueScrubs != nil {
 		f.Scrubs = a.OverdueScrubs()
 	}

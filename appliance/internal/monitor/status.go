@@ -65,6 +65,7 @@ func (s *Overview) measureSpace(ctx context.Context) {
 type Hosts interface {
 	Sessions() []api.Session
 	DuplicateInitiators(now time.Time) map[string]string
+	UnconfirmedAccess() map[string]api.Health
 }
 
 // Groups is the part of group.Set that this package uses.

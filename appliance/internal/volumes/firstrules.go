@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"context"
-	"crypto/rand"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -11,26 +10,30 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
 )
 
-// secretLength is the longest CHAP secret that Windows accepts. A generated one has 80 random bits.
-const secretLength = 16
-
-// storeFirstRules stores the access rules of a volume that is about to be created, so that no crash
-// leaves it open. Without their volume, the rules have no effect. It sets the ID in spec, and
-// returns the generated CHAP secret, if any. wanted may be nil.
+// storeFirstRules stores the access rules of a volume that is about to be created. Without their
+// volume, the rules have no effect. It sets the ID in spec, and returns the generated CHAP secret, if
+// any. wanted may be nil.
 func storeFirstRules(ctx context.Context, g *group.Group, spec *intercept.VolumeSpec, wanted *api.VolumeAccess) (secret string, _ error) {
-	if wanted == nil {
-		return "", nil
+	if wanted == nil || (!wanted.CHAP && len(wanted.Hosts) == 0) {
+		// Where other computers reach only NBD, a secret would admit none of them.
+		overISCSI := api.Addresses{ISCSIListeners: g.Proc.Addresses().ISCSIListeners}
+		if len(overISCSI.OpenToOthers()) == 0 {
+			return "", nil
+		}
+		wanted = &api.VolumeAccess{CHAP: true}
 	}
 
-	rules := access.Rules{RequireAuth: wanted.CHAP}
+	// Beside a secret alone, NBD stays as it is without rules. See access.Rules.LocalOver.
+	rules := access.Rules{RequireAuth: wanted.CHAP && len(wanted.Hosts) > 0}
 	for _, host := range wanted.Hosts {
 		rules.Hosts = append(rules.Hosts, access.Entry(host))
 	}
 
 	if wanted.CHAP {
-		secret = rand.Text()[:secretLength]
+		secret = api.NewCHAPSecret()
 		rules.Users = []access.User{{Name: spec.Name, Secret: access.Secret(secret)}}
 	}
 
@@ -41,15 +44,22 @@ func storeFirstRules(ctx context.Context, g *group.Group, spec *intercept.Volume
 	return secret, nil
 }
 
-// accessOfImport returns the rules that an import asks for, or nil.
+// accessOfImport returns the rules that an import asks for.
 func accessOfImport(in api.VolumeImport) *api.VolumeAccess {
 	wanted := &api.VolumeAccess{CHAP: in.CHAP}
 	for entry := range strings.FieldsSeq(in.Hosts) {
 		name, readOnly := strings.CutSuffix(entry, ",ro")
 		wanted.Hosts = append(wanted.Hosts, api.AccessEntry{Name: name, ReadOnly: readOnly})
 	}
-	if !wanted.CHAP && len(wanted.Hosts) == 0 {
+	return wanted
+}
+
+// closedNote says how to admit a host to a new volume that has no rules, if the gateway listens on
+// the network.
+func closedNote(g *group.Group, v *intercept.Volume) []string {
+	if rules := g.Shared.Access.Rules(v.ID().UUID); !rules.Empty() || len(g.Proc.Addresses().OpenToOthers()) == 0 {
 		return nil
 	}
-	return wanted
+	return []string{api.Step("the volume is closed to other computers; to admit a host, run",
+		"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")}
 }

@@ -56,7 +56,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has started", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
 	out.Warning = warnIfUnchecked(g, name, file)
-	out.Notes = importMachine(ctx, g, name, in.Source)
+	out.Notes = append(importMachine(ctx, g, name, in.Source), closedNote(g, v)...)
 
 	for _, t := range trims {
 		if t.Unread {

@@ -105,6 +105,7 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was created", in.Name, config.Size(v.Size())))
 	out := g.Describe(v)
 	out.CHAPSecret = secret
+	out.Notes = closedNote(g, v)
 	out.Warning = warnIfUnchecked(g, in.Name, in.Adopt)
 
 	if in.Adopt != "" {

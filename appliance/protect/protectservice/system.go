@@ -99,13 +99,7 @@ func Resume(g *group.Group) error {
 	m := newMachine(g.Name, g.Path, home{g.Home.Dir(), g.Proc.Files, g.Home.ReportRepair}, groupSystem{g}, g.Proc.Log)
 	g.Attach("protection", m)
 	g.Gate.Watch(m.unfinished)
-	if err := m.resume(); err != nil || m.stored.Load() == nil {
-		return err
-	}
-	for _, v := range g.Record.Get().Volumes { // deleted volumes still have points
-		g.Shared.Access.CloseByDefault(v.ID)
-	}
-	return nil
+	return m.resume()
 }
 
 // Watch starts the background work of a group that has started.
@@ -145,7 +139,17 @@ func (g groupSystem) Reserve(ctx context.Context, volume ident.UUID) error {
 	if p := g.Shared.Access.Reserve(ctx, volume, reservedFor); p != nil {
 		return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID), "detach it there first")
 	}
-	g.Shared.Access.CloseByDefault(volume)
+
+	// The points of a machine are never open unless an operator has said so.
+	rules := g.Shared.Access.Rules(volume)
+	v := group.VolumeIn(g.Path, volume.String())
+	if v == nil || !rules.Unconfirmed {
+		return nil
+	}
+	if _, err := g.Shared.Access.Set(ctx, volume, v.Name(), rules.Confirmed()); err != nil {
+		g.Unreserve(volume)
+		return err
+	}
 	return nil
 }
 
@@ -169,7 +173,7 @@ func (g groupSystem) InheritAccess(ctx context.Context, volume ident.UUID, name 
 		return nil
 	}
 
-	rules := g.Shared.Access.Rules(known[i].ID)
+	rules := g.Shared.Access.Rules(known[i].ID).Confirmed()
 	if rules.Revision == 0 {
 		return nil
 	}

@@ -75,9 +75,9 @@ await scenario(async () => {
   };
   const set = () => page.getByRole("button", { name: "Save access rules" }).click();
 
-  await step("at first everybody may attach the volume", page, async () => {
+  await step("at first only privileged clients may attach the volume", page, async () => {
     await page.goto("/volumes/vm1?open=access");
-    await sees(page, "#access", "Everybody who reaches the gateway");
+    await sees(page, "#access", "privileged clients on this computer");
     if (!await overNBD() || !await overISCSI()) throw new Error("a volume without rules lets nobody in");
   });
 
@@ -121,7 +121,7 @@ await scenario(async () => {
     await other.getByLabel("User", { exact: true }).fill("");
     await other.getByLabel("Addresses and networks", { exact: true }).fill("");
     await other.getByRole("button", { name: "Save access rules" }).click();
-    await sees(other, "#access", "Everybody who reaches the gateway");
+    await sees(other, "#access", "privileged clients on this computer");
     await other.close();
     await set();
     await sees(page, "[role=alert]", "in the meantime");

@@ -44,7 +44,7 @@ await scenario(async () => {
     await sees(page, "#state", "256 MiB");
     for (const fold of ["#h-clients", "#h-access", "#h-activity"]) await page.locator(fold).click();
     await sees(page, "#clients", "No host is attached");
-    await sees(page, "#access", "Everybody who reaches the gateway");
+    await sees(page, "#access", "privileged clients on this computer");
     await accessible(page, "volume-new");
   });
 

@@ -17,7 +17,7 @@ until [ -f /data/weir/run/addresses.json ]; do
 	[ $i -lt 900 ] && kill -0 $weir || { cat /tmp/weir.log; exit 1; }
 	sleep 0.1
 done
-for v in a b; do /weir volume access set $v --sharing on --data /data/weir >/dev/null; done
+for v in a b; do /weir volume access set $v --host all --sharing on --data /data/weir >/dev/null; done
 cat >/agent <<'AGENT'
 #!/usr/bin/sh
 echo ready

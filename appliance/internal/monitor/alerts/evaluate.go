@@ -23,9 +23,10 @@ type Facts struct {
 	Mismatch     map[string]string  // description of a content mismatch, by group or node
 	Scrubs       map[string]string  // why a scheduled scrub is overdue, by what it reads
 	Certificates map[string]time.Time
-	Scrambled    map[string]Rise   // by volume
-	Twins        map[string]string // machines that share an initiator name, by that name and volume
-	StoreAction  string            // how to free space in the store of this process's node; empty if it has none
+	Scrambled    map[string]Rise       // by volume
+	Twins        map[string]string     // machines that share an initiator name, by that name and volume
+	Unconfirmed  map[string]api.Health // the volumes that are still as open as before the upgrade
+	StoreAction  string                // how to free space in the store of this process's node; empty if it has none
 }
 
 // Evaluate returns the observations of all rules for f.
@@ -86,6 +87,10 @@ func Evaluate(f *Facts) (out []Observation) {
 
 	for what, why := range f.Scrubs { // they explain no degraded health
 		see(api.RuleScrubOverdue, what, 1, "remove the cause, or raise the setting scrub_every", "the scrub of %s is overdue, so damage may go unnoticed: %s", what, why)
+	}
+
+	for volume, h := range f.Unconfirmed { // nor do these
+		see(api.RuleAccessUnconfirmed, volume, 1, h.Action, "%s", h.Reason)
 	}
 
 	return slices.Concat(out, health, ObservePlans(&f.Status)) // a plan's alert explains no degraded health

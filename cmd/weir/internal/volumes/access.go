@@ -42,7 +42,8 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		Long: "Each flag replaces all entries of its kind, and '' removes them. Other kinds stay unchanged. An entry that ends with ,ro\n" +
 			"may only read. A host must match every kind that is set and that its protocol can check. If a protocol can check none of\n" +
-			"them, it is closed for the volume. Without any entries, every host may attach the volume.\n\n" +
+			"them, it is closed for the volume. A secret or certificate also closes the protocol that cannot check it. Without any\n" +
+			"entries, only root, the daemon's user and libvirt's QEMU on the daemon's computer may attach the volume.\n\n" +
 			"Secrets are read from files, or from the standard input if the file is -. A user who is given without a file keeps the\n" +
 			"secret.",
 		Example: "  weir volume access set web --initiator iqn.1993-08.org.debian:01:web --user web=web.secret\n" +
@@ -67,20 +68,20 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	}
 
 	p := set.Flags()
-	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, or unix for the Unix sockets; may be repeated")
+	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, unix for the Unix sockets, or all; may be repeated")
 	p.StringArrayVar(&f.initiators, "initiator", nil, "iSCSI `NAME[,ro]` of an initiator; may be repeated")
 	p.StringArrayVar(&f.users, "user", nil, "CHAP user `NAME[,ro][=FILE]` with its secret in a file; may be repeated")
 	p.StringArrayVar(&f.tls, "tls", nil, "`NAME[,ro]` in a client certificate, at the NBD server; may be repeated")
 	p.StringVar(&f.mutual, "mutual", "", "`NAME=FILE`: the target's own name and secret, for mutual CHAP")
 	p.Var(&f.readOnly, "read-only", "on: hosts may only read")
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
-	p.Var(&f.requireAuth, "require-auth", "on: with --user or --tls, close the protocol that can check neither, even for the listed hosts")
+	p.Var(&f.requireAuth, "require-auth", "off: with --user or --tls, let the listed hosts use the protocol that can check neither")
 
 	c.AddCommand(set,
 		showAccessCommand(r),
 		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{
 			Use:         "clear",
-			Short:       "Remove all access rules, so that every host may attach the volume",
+			Short:       "Remove all access rules, which closes the volume to other computers and users",
 			Example:     "  weir volume access clear web",
 			Annotations: cli.Properties{Target: cli.TheServer, Destructive: true}.Annotations(),
 		}))
@@ -117,6 +118,7 @@ func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	given := func(name string) bool { return c.Flags().Changed(name) }
 	if given("host") {
 		a.Hosts = accessEntries(f.hosts)
+		a.Unconfirmed = false
 	}
 	if given("initiator") {
 		a.Initiators = accessEntries(f.initiators)
@@ -251,6 +253,9 @@ func showAccess(p *output.Printer, a api.Access) {
 		p.Row("target answers as", a.Mutual.Name)
 	}
 
+	if a.Unconfirmed {
+		p.Line("the upgrade has set these hosts; narrow or confirm them with --host")
+	}
 	if a.Sharing {
 		p.Line("several clients may write at a time")
 	} else {

@@ -46,7 +46,9 @@ func importCommand(r *cli.Remote) *cobra.Command {
 		Long: "SOURCE is the path of a disk image, archive or block device on the gateway, or an NBD URI such as nbd://HOST/EXPORT,\n" +
 			"nbds://HOST/EXPORT or nbd+unix:///EXPORT?socket=PATH. Nothing may write to it during the import.\n\n" +
 			"The volume appears when the copy is complete. Holes and zeroes are not copied. The import runs as a job, and continues\n" +
-			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.",
+			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.\n\n" +
+			"If the gateway's iSCSI target listens on the network, the volume gets a CHAP secret, which the command prints once.\n" +
+			"After --background or an interruption, set a secret with weir volume access set --user.",
 		Example: "  weir volume import shop /srv/export/shop.ova --trim\n" +
 			"  weir volume import shop-data /srv/export/shop.ova/shop-disk2.vmdk   # one of several disks\n" +
 			"  weir volume import web nbd://old.example/web --background",
@@ -86,6 +88,8 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 	}
 
 	var j api.Job
+	var secret string
+	var secretErr error
 	err = r.Do(func(d *client.Client) (err error) {
 		if group != "" { // a daemon that predates groups would ignore the parameter
 			if _, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group}); err != nil {
@@ -94,6 +98,9 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 		}
 		if j, err = client.Start(c.Context(), d, calls.ImportVolume, in); err == nil && !i.background {
 			err = i.wait(c, r, d, &j)
+		}
+		if err == nil && !i.background && j.State == api.JobDone {
+			secret, secretErr = replaceSecret(c.Context(), d, name)
 		}
 		return err
 	})
@@ -112,12 +119,39 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 		return fmt.Errorf("job %s: %w", j.ID, err)
 	}
 
-	return r.Print(c, v, func(p *output.Printer) {
+	v.CHAPSecret = secret
+	printErr := r.Print(c, v, func(p *output.Printer) {
 		showVolume(p, v)
 		if i.trim {
 			showTrims(p, v.Trims, v.Untrimmed)
 		}
 	})
+	return errors.Join(secretErr, printErr)
+}
+
+// replaceSecret gives an imported volume a new secret in place of the generated one, and returns it.
+// The result of a job is stored, so it cannot carry a secret. The result is empty if the volume has
+// no generated secret.
+func replaceSecret(ctx context.Context, d *client.Client, volume string) (string, error) {
+	failed := func(err error) error {
+		return api.WithAdvice(fmt.Errorf("volume %s was imported, but its CHAP secret could not be set: %w", volume, err),
+			api.Step("write a secret into a file, and run", shell.Join("weir", "volume", "access", "set", volume, "--user", volume+"=FILE")))
+	}
+
+	rules, err := d.Access(ctx, volume)
+	if err != nil {
+		return "", failed(err)
+	}
+	if len(rules.Users) != 1 || rules.Revision != 1 {
+		return "", nil
+	}
+
+	secret := api.NewCHAPSecret()
+	rules.Users[0].Secret = secret
+	if _, err := d.SetAccess(ctx, volume, rules); err != nil {
+		return "", failed(err)
+	}
+	return secret, nil
 }
 
 func showTrims(p *output.Printer, trims []api.Trim, untrimmed []api.Untrimmed) {

@@ -49,7 +49,7 @@ func (f *protectFlags) check() error {
 	case slices.Contains(f.hosts, ""): // probably an unset variable in a script
 		return fmt.Errorf("%w: the address after --host is empty", exit.ErrUsage)
 	case f.nbd && len(f.hosts) == 0:
-		return api.Advise(fmt.Errorf("%w: NBD has no secrets, so anybody could attach the volume", exit.ErrUsage), "give the host's address with --host")
+		return api.Advise(fmt.Errorf("%w: NBD has no secrets, so the volume needs the addresses of its hosts", exit.ErrUsage), "give the host's address with --host")
 	}
 	return nil
 }
@@ -122,6 +122,17 @@ func (f *protectFlags) checkServed(ctx context.Context, d *client.Client) error 
 	return nil
 }
 
+// showSecret prints the generated secret of a new volume, if it has one.
+func showSecret(p *output.Printer, v api.Volume) {
+	if v.CHAPSecret == "" {
+		return
+	}
+	p.Row("CHAP user", v.Name)
+	p.Row("CHAP secret", v.CHAPSecret)
+	p.Line("")
+	p.Line("Keep the secret, because Weir cannot show it again.")
+}
+
 func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 	p.Row("volume", v.Name)
 	p.Row("group", v.Group)
@@ -141,13 +152,7 @@ func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 		p.Row("note", note)
 	}
 
-	if v.CHAPSecret != "" {
-		p.Row("CHAP user", v.Name)
-		p.Row("CHAP secret", v.CHAPSecret)
-		p.Line("")
-		p.Line("Keep the secret, because Weir cannot show it again.")
-	}
-
+	showSecret(p, v.Volume)
 	if v.FirstSync != nil {
 		p.Line("Hosts can attach the volume now, but it is protected only when its first sync has ended.")
 	}

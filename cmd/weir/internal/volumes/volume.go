@@ -64,7 +64,9 @@ func Command() *cobra.Command {
 		Long: "Creates an empty volume. With --adopt, an existing raw image or block device on the gateway becomes the volume. It stays\n" +
 			"where it is, and no other program may use it. Hosts can read and write while its content is replicated; weir volume show\n" +
 			"reports the progress, and weir wait waits for the end.\n\n" +
-			"With --from, the content is copied instead. See weir volume import.\n\n" + protectHelp,
+			"With --from, the content is copied instead. See weir volume import.\n\n" +
+			"If the gateway's iSCSI target listens on the network, the volume gets a CHAP secret, which the command prints once.\n" +
+			"Otherwise it is closed to other computers and users. See weir volume access set.\n\n" + protectHelp,
 		Args: cobra.RangeArgs(1, 2),
 		Example: "  weir volume create web 20G\n" +
 			"  weir volume create web 20G --protect   # with its own group, a secret and a standby disk\n" +
@@ -80,7 +82,7 @@ func Command() *cobra.Command {
 				return api.Advise(fmt.Errorf("%w: --trim is for a copy, made with --from", exit.ErrUsage), "to trim an adopted volume, run fstrim on its host")
 			case protection.on && from != "":
 				return api.Advise(fmt.Errorf("%w: --protect and --from cannot be used together", exit.ErrUsage),
-					"to protect an image or a disk where it is, use --adopt in place of --from; for a copy, leave out --protect, and add access rules and a standby disk afterwards")
+					"to protect an image or a disk where it is, use --adopt in place of --from; for a copy, leave out --protect, and add a standby disk afterwards")
 			case protection.on:
 				in, err := request(c, args)
 				if err != nil {
@@ -229,6 +231,7 @@ func showVolume(p *output.Printer, v api.Volume) {
 		p.Message("note", note)
 	}
 
+	showSecret(p, v)
 	if len(v.Chunks) > 0 {
 		p.Line("")
 		render.Chunks(p, v.Chunks)
