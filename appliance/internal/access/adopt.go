@@ -114,8 +114,8 @@ func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, e
 		r := v.Rules.clone()
 		from := origin{group, v.Author, r.Revision}
 
-		// After the restore of an old backup, RecordReach may have reused the revision of real rules.
-		moreExact := old.rules.Unconfirmed && !r.Empty() && !r.Unconfirmed
+		// After the restore of an old backup, RecordReach may have reused the revision of later rules.
+		moreExact := old.rules.Unconfirmed && !r.Empty()
 		ownEarlier := v.Author == self && r.Revision <= old.rules.Revision && !moreExact
 		if r.Revision == 0 || ownEarlier || old.from == from {
 			continue

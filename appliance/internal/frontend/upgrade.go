@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -47,13 +48,16 @@ func (s *Servers) upgradeVolumeRules(of *group.Shared, p ports) {
 }
 
 // wasClosed reports whether release 0.8.0 kept other computers from the volumes of a group, even
-// without rules: the group is the copy of a machine, or its rules have yet to arrive.
+// without rules: the group is the copy of a machine, or has yet to be restored. A replacement gateway
+// has only the records of its groups, and its listeners say nothing about their former reach.
 func wasClosed(entry *group.Entry) bool {
 	record := entry.Record.Get()
-	awaitsRules := record.Act == group.ActRestore || record.Arrival.Restored
+	if record.Act == group.ActRestore || record.Arrival.Restored || errors.Is(entry.Current().Err, group.ErrNoDirectory) {
+		return true
+	}
 
 	protection := filepath.Join(entry.Home.Dir(), "protection.json")
-	return awaitsRules || mayExist(protection) || mayExist(protection+recordfile.BackupSuffix)
+	return mayExist(protection) || mayExist(protection+recordfile.BackupSuffix)
 }
 
 func mayExist(path string) bool {
