@@ -10,32 +10,32 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// networkSite has a node and gateways in the hub of a test network. A connection to the hub's address
-// does not come over loopback, so they take the test for another computer.
+// networkSite has a node and gateways in the hub of a test network, and one other computer.
 type networkSite struct {
 	t    *testing.T
 	ctx  context.Context
 	dir  string
+	net  *harness.Network
 	node *harness.Daemon
 }
 
 // newNetworkSite starts the node. It returns nil after it has run the test in a new network.
 func newNetworkSite(t *testing.T, binary string) *networkSite {
-	machines := []string{"idle"} // without a machine, the hub has no carrier
-	if harness.InHub(machines...) == nil {
+	machines := []string{"other"}
+	network := harness.InHub(machines...)
+	if network == nil {
 		testenv.NeedRoot(t, "create network namespaces")
-		testenv.Need(t, "ip", "nft")
+		testenv.Need(t, "ip", "nft", "qemu-io")
 		inNetwork(t, machines)
 		return nil
 	}
 
-	s := &networkSite{t: t, ctx: testContext(t, 5*time.Minute), dir: t.TempDir()}
+	s := &networkSite{t: t, ctx: testContext(t, 5*time.Minute), dir: t.TempDir(), net: network}
 	run(t, s.ctx, binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
 	s.node = s.start(binary, "p1", "provider", "--listen", "127.0.0.1:8481", "--bootstrap", "--serve-nbd", harness.HubAddress+":10810")
 	return s
@@ -60,20 +60,24 @@ func (s *networkSite) restart(d *harness.Daemon, binary string, flags ...string)
 	return restartWith(s.t, s.ctx, d, flags...)
 }
 
-// expect checks whether the test can attach exports as another computer.
+// attach attaches an export from the other computer, and returns the server's reason if it is refused.
+func (s *networkSite) attach(d *harness.Daemon, export string) error {
+	uri := "nbd://" + d.Addresses.NBD + "/" + export
+	_, err := harness.Run(s.ctx, s.net.On("other", "qemu-io", "-r", "-f", "raw", "-c", "read 0 4k", uri)...)
+	return err
+}
+
+// expect checks whether the other computer can attach exports.
 func (s *networkSite) expect(d *harness.Daemon, admitted bool, exports ...string) {
 	s.t.Helper()
 	for _, export := range exports {
 		testenv.Eventually(s.t, export+" is served", func() error {
-			c, err := client.Dial(d.Addresses.NBD, export)
+			err := s.attach(d, export)
 			if err != nil && !strings.Contains(err.Error(), "closed to other computers") {
 				return err
 			}
 			if (err == nil) != admitted {
 				s.t.Fatalf("%s at %s: %v, want admitted = %v", export, d.Addresses.NBD, err, admitted)
-			}
-			if err == nil {
-				return c.Close()
 			}
 			return nil
 		})
@@ -124,10 +128,10 @@ func TestUpgradeKeepsOpenVolumes(t *testing.T) {
 	s.node = s.restart(s.node, weirBinary)
 	weir(t, s.ctx, gateway, "volume", "access", "set", "web", "--sharing", "on")
 	stillOpen()
-	s.awaitAlert(s.node, "web@test", "weir volume access set web@test --host "+harness.HubAddress)
+	s.awaitAlert(s.node, "web@test", "weir volume access set web@test --host "+s.net.Address("other"))
 
 	// A volume that the first start of the new release creates has never been open.
-	narrow := "weir volume access set web --host " + harness.HubAddress
+	narrow := "weir volume access set web --host " + s.net.Address("other")
 	gateway = s.restart(gateway, weirBinary, "--volume", "fresh:4M")
 	stillOpen()
 	s.expect(gateway, false, "fresh")
@@ -180,7 +184,7 @@ func TestAnotherGatewayWidensNoAccess(t *testing.T) {
 
 		weir(t, s.ctx, away, "group", "restore", group, "--from", "gw1/"+group)
 		testenv.Eventually(t, volume+" is refused", func() error {
-			_, err := client.Dial(away.Addresses.NBD, volume)
+			err := s.attach(away, volume)
 			if err == nil {
 				t.Fatalf("another computer has attached %s", volume)
 			}

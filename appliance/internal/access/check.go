@@ -29,7 +29,7 @@ type Client struct {
 	User      string     // authenticated CHAP name
 	TLS       []string   // names in the verified client certificate, if any; the first is for display
 
-	Privileged  bool // it has connected over loopback, and its user could read the data anyway
+	Privileged  bool // it runs on this computer, and its user could read the data anyway
 	SocketOwner int  // ID of the process on this computer that has the TCP connection; 0 if it is not known
 
 	Outdated bool // it attaches a volume that is outdated; see Table.checkOutdated

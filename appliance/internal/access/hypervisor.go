@@ -17,7 +17,7 @@ func (t *Table) MissingHypervisorRule(volume ident.UUID, listener string) (host 
 		if err != nil || at.Addr().IsUnspecified() {
 			return ""
 		}
-		qemu, host = Client{Protocol: NBD, Addr: at.Addr(), Privileged: at.Addr().IsLoopback()}, at.Addr().String()
+		qemu, host = Client{Protocol: NBD, Addr: at.Addr(), Privileged: true}, at.Addr().String()
 	}
 
 	rules := t.Rules(volume)

@@ -10,7 +10,7 @@ func TestMissingHypervisorRule(t *testing.T) {
 	}{
 		"no rules, at a socket":      {nil, socket, ""},
 		"no rules, at loopback":      {nil, loopback, ""},
-		"no rules, at a LAN address": {nil, lan, "10.2.0.2"},
+		"no rules, at a LAN address": {nil, lan, ""},
 		"other host, socket":         {[]Entry{{Name: "10.1.0.5"}}, socket, Unix},
 		"other host, loopback":       {[]Entry{{Name: "10.1.0.5"}}, loopback, "127.0.0.1"},
 		"other host, wildcard":       {[]Entry{{Name: "10.1.0.5"}}, "0.0.0.0:10810", ""},

@@ -43,7 +43,7 @@ func lostRulesHealth(volumes []string) api.Health {
 	var set, open []string
 	for _, name := range volumes[:min(len(volumes), closedShown)] {
 		set = append(set, "weir volume access set "+shell.Word(name)+" --host ADDRESS")
-		open = append(open, "weir volume access set "+shell.Word(name)+" --host "+api.AllHosts)
+		open = append(open, "weir volume access set "+shell.Word(name)+" --host all")
 	}
 
 	return api.Health{
