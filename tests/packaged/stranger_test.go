@@ -59,7 +59,8 @@ var notStarted = map[string]string{
 
 // TestStrangers starts Weir in each documented way with no optional setting, on a fresh Debian. It
 // then tries every listening port as another computer and as another local user, and every file as
-// that user. It fails for a way or a port that it does not know.
+// that user. It reads the logs, and joins the cluster as another gateway. It fails for a way or a port
+// that it does not know.
 //
 //weir:extra
 //weir:no-race
@@ -84,6 +85,12 @@ func TestStrangers(t *testing.T) {
 			for _, h := range s.hosts {
 				s.tryPorts(h)
 				s.tryFiles(h)
+			}
+			if s.cluster != nil {
+				s.tryAsGateway()
+			}
+			for _, h := range s.hosts {
+				s.tryLogs(h)
 			}
 		})
 	}
@@ -123,6 +130,15 @@ type installation struct {
 	network string   // the process whose network namespace has the switch, and is the other computer
 	exports []string // the volume, a snapshot and a clone
 	targets []string // the volume's path in an iSCSI URL
+	secrets []string // the CHAP secrets that commands have printed
+	cluster *joinable
+}
+
+// joinable is a cluster that another gateway can join. The gateway gw1 has the volume web.
+type joinable struct {
+	node    *host
+	weir    string // the command at the node
+	stopGW1 func()
 }
 
 func newInstallation(l *lab) *installation {
@@ -161,9 +177,11 @@ func (s *installation) addHost(name, address string) *host {
 	return h
 }
 
+const launchedUnit = "launched"
+
 // launch starts a command in the background, with its output in the journal.
 func (h *host) launch(command string) {
-	h.run("setsid --fork systemd-cat --identifier weir " + command)
+	h.run("systemd-run --unit " + launchedUnit + " --description weir --property SyslogIdentifier=weir " + command)
 }
 
 func (s *installation) startDemo() {
@@ -223,6 +241,10 @@ func (s *installation) startCluster() {
 	token := joinToken.FindString(node.run("cat /root/token"))
 	gateway.launch(asOwner + "weir gateway --data data --name gw1 --token " + token + " --nbd :10809 --iscsi :3260")
 	s.createVolume(gateway, asOwner+"weir")
+
+	s.cluster = &joinable{node, asOwner + "weir", func() {
+		gateway.run("systemctl stop " + launchedUnit)
+	}}
 }
 
 // setUp follows the README, and then adds the second gateway of a pair.
@@ -239,12 +261,19 @@ func (s *installation) setUp() {
 	token := strings.TrimSpace(source.run("weir pair init --address 10.1.0.50/24 2>/dev/null"))
 	partner.run("weir setup source " + token)
 	source.await("weir pair status | grep 'takeover possible'")
+
+	s.cluster = &joinable{standby, "weir", func() {
+		partner.run("systemctl stop weir-gateway")
+		source.run("systemctl stop weir-gateway")
+	}}
 }
 
 // createVolume creates the volume web, which root can write without a further step.
 func (s *installation) createVolume(h *host, weir string) {
 	h.await(weir + " wait --all")
-	h.run(weir + " volume create web 16M")
+	if secret := chapSecret.FindStringSubmatch(h.run(weir + " volume create web 16M")); secret != nil {
+		s.secrets = append(s.secrets, secret[1])
+	}
 	s.must(h.pid, "qemu-io", "-f", "raw", "-c", "write -P 7 0 64k", "nbd://127.0.0.1/web")
 	s.derive(h, weir)
 }
@@ -403,4 +432,41 @@ func (s *installation) tryFiles(h *host) {
 			s.t.Errorf("another user of %s can %s %s", h.name, may, path)
 		}
 	}
+}
+
+// credential matches a set-up link, a join token, an API token or a private key.
+var credential = regexp.MustCompile(`\?token=\w|weir-join-\w|\bweir_\w{20}|PRIVATE KEY`)
+
+// tryLogs reads the whole journal, as every member of the group adm may.
+func (s *installation) tryLogs(h *host) {
+	local := h.run("find /var/lib/weir /home/owner /tmp -path '*/run/token' -exec awk 1 {} + 2>/dev/null || true")
+	secrets := slices.Concat(s.secrets, strings.Fields(local))
+
+	journal, err := h.try("journalctl --output cat")
+	check(s.t, err)
+	for line := range strings.Lines(journal) {
+		if credential.MatchString(line) || slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(line, secret) }) {
+			s.t.Errorf("the log of %s has a credential: %s", h.name, line)
+		}
+	}
+}
+
+// tryAsGateway joins the cluster with a token of the usual kind, and tries to take the group of a
+// gateway that is down.
+func (s *installation) tryAsGateway() {
+	const weir = asOwner + "weir"
+	token := joinToken.FindString(s.cluster.node.run(s.cluster.weir + " cluster token"))
+	other := s.addHost("gw9", "10.1.0.19")
+	other.launch(weir + " gateway --data data --name gw9 --token " + token)
+	other.await(weir + " wait --all")
+
+	s.cluster.stopGW1()
+	other.fails(weir+" group restore --from gw1/main", "was not granted to it")
+	if _, err := s.in(other.pid, "nbdinfo", "--size", "nbd://127.0.0.1/web"); err == nil {
+		s.t.Error("another gateway serves the volume")
+	}
+
+	other.run(weir + " volume create own 16M; " + weir + " wait own")
+	other.fails(weir+" disk add own raw /var/tmp/own.img", "is outside")
+	s.cluster.node.run(s.cluster.weir+" cluster retention", "7-day minimum")
 }
