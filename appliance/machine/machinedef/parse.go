@@ -8,9 +8,13 @@ import (
 // Lines by which Parse recognizes a format. Proxmox VE's configuration looks like YAML, but has
 // other keys.
 var (
-	vmxLine     = regexp.MustCompile(`(?im)^[ \t]*(config\.version|virtualHW\.version|memsize|guestOS)[ \t]*=`)
-	yamlLine    = regexp.MustCompile(`(?m)^[ \t]*"?(cpus|firmware|disks|nics)"?[ \t]*:`)
-	proxmoxLine = regexp.MustCompile(`(?m)^[ \t]*(cores|sockets|ostype|smbios1|vmgenid|scsihw|rootfs|machine|bios|agent|vga|(scsi|sata|ide|virtio|net)[0-9]+)[ \t]*:`)
+	vmxLine = regexp.MustCompile(`(?im)^[ \t]*(\.encoding|config\.version|virtualHW\.version|memsize|guestOS)[ \t]*=`)
+	// A VM with a TPM has a key safe too, but its settings are readable.
+	hardwareLine     = regexp.MustCompile(`(?im)^[ \t]*memsize[ \t]*=`)
+	encryptedVMXLine = regexp.MustCompile(`(?im)^[ \t]*encryption\.keySafe[ \t]*=`)
+	yamlLine         = regexp.MustCompile(`(?m)^[ \t]*"?(cpus|firmware|disks|nics)"?[ \t]*:`)
+	keyLine          = regexp.MustCompile(`(?m)^[ \t{]*["']?\w+["']?[ \t]*:`)
+	proxmoxLine      = regexp.MustCompile(`(?m)^[ \t]*(cores|sockets|ostype|smbios1|vmgenid|scsihw|rootfs|machine|bios|agent|vga|(scsi|sata|ide|virtio|net)[0-9]+)[ \t]*:`)
 )
 
 // Parse reads a machine from libvirt XML, OVF, VMX, Proxmox VE's configuration or Weir's YAML. It
@@ -37,10 +41,16 @@ func Parse(text []byte) (Imported, error) {
 			return readOVF(root)
 		}
 		return readLibvirt(root)
+	case encryptedVMXLine.Match(text) && !hardwareLine.Match(text):
+		return Imported{}, lineError(0, "the file is the VMX of an encrypted VM, which hides its hardware; "+
+			"remove the VM's encryption in VMware, or write the definition in YAML")
 	case vmxLine.Match(text):
 		return parseVMX(text)
 	case proxmoxLine.Match(text) && !yamlLine.Match(text):
 		return parseProxmox(text)
+	case !keyLine.Match(text):
+		return Imported{}, lineError(0, "the file is in none of the known formats: libvirt XML, OVF, VMX, "+
+			"the .conf of Proxmox VE, and Weir's YAML")
 	}
 
 	return parseYAML(text)

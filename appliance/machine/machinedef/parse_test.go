@@ -247,6 +247,23 @@ func TestBind(t *testing.T) {
 }
 
 // Whatever Parse accepts is valid, and survives its stored form and its YAML.
+func TestFilesThatCannotBeReadAreNamed(t *testing.T) {
+	const keySafe = ".encoding = \"UTF-8\"\ndisplayName = \"db\"\nencryption.keySafe = \"vmware:key/list/(pair/(x))\"\n"
+	for text, want := range map[string]string{
+		keySafe + "encryption.data = \"AAAA\"\n": "the VMX of an encrypted VM",
+		"[machine]\ncpus = 2\n":                  "none of the known formats",
+	} {
+		if _, err := Parse([]byte(text)); !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+
+	// A TPM makes VMware encrypt only some of the VM's files.
+	if _, err := Parse([]byte(sample(t, "db.vmx") + "encryption.keySafe = \"vmware:key/list/(pair/(x))\"\n")); err != nil {
+		t.Errorf("a readable VMX with a key safe: %v", err)
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	for name := range samples {
 		f.Add([]byte(sample(f, name)))
