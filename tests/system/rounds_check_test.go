@@ -55,7 +55,7 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	})
 
 	s.refused("weir protect resume web", "snapshot", "create", "web-a@paused")
-	wants(t, s.weir("verify", "--group", "web"), "NOT COMPARED", "paused")
+	wants(t, declined(t, ctx, s.gw, 3, "verify", "--group", "web"), "NOT COMPARED", "paused")
 	s.weir("volume", "access", "set", "web-b", "--host", "127.7.7.7")
 	m.locked(func() { m.disks["b"].content = m.disks["b"].content[:1<<20] })
 	s.weir("protect", "resume", "web")

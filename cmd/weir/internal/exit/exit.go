@@ -1,10 +1,12 @@
 package exit
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // The exit codes. Help and docs/reference/commands.md list them.
@@ -56,9 +58,31 @@ var ErrUnhealthy = errors.New("not healthy")
 // ErrInterrupted reports that SIGINT or SIGTERM ended a command before it had finished.
 var ErrInterrupted = errors.New("interrupted")
 
-// JobError returns the error of a finished job, or nil if it succeeded.
+// VerifyError returns nil only if a verification has compared everything, and found it equal.
+func VerifyError(r api.VerifyResult) error {
+	if !r.Equal {
+		return fmt.Errorf("%w: see above", api.ErrDiffers)
+	}
+
+	for _, m := range r.Machines {
+		if m.Error != "" {
+			return api.Advise(fmt.Errorf("%w: machine %s was not compared in full with its copy: %s", api.ErrUnavailable, m.Machine, m.Error),
+				"remove the cause, and repeat the command")
+		}
+	}
+	return nil
+}
+
+// JobError returns the error of a finished job, or nil if it succeeded. A verification succeeds as
+// in VerifyError.
 func JobError(j api.Job) error {
 	switch {
+	case j.State == api.JobDone && j.Kind == calls.Verify.ID:
+		var result api.VerifyResult
+		if err := json.Unmarshal(j.Result, &result); err != nil {
+			return fmt.Errorf("job %s: %w", j.ID, err)
+		}
+		return VerifyError(result)
 	case j.State == api.JobDone:
 		return nil
 	case j.Problem != nil:

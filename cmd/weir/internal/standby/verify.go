@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
@@ -26,6 +27,7 @@ func VerifyCommand() *cobra.Command {
 		Use:   "verify [VOLUME]",
 		Short: "Check that the gateway, the provider and the standby disks hold the same data",
 		Args:  cobra.MaximumNArgs(1),
+		Long:  "The exit code is 6 if data differs, and otherwise 3 if a protected machine could not be compared with its copy.",
 		Example: "  weir verify\n" +
 			"  weir verify web --repair",
 		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
@@ -47,10 +49,7 @@ func VerifyCommand() *cobra.Command {
 				showRepairs(p, v.Repairs)
 			})
 
-			if !v.Equal {
-				err = cmp.Or(err, fmt.Errorf("%w: see above", api.ErrDiffers))
-			}
-			return err
+			return cmp.Or(err, exit.VerifyError(v.VerifyResult))
 		},
 	}
 
