@@ -69,7 +69,7 @@ func zipped(content []byte) []byte {
 }
 
 func (r *rig) file(content []byte, off int64) string {
-	f, err := os.Create(filepath.Join(r.t.TempDir(), "disk"))
+	f, err := os.Create(filepath.Join(r.t.TempDir(), "disk.raw"))
 	r.must(err)
 	_, err = f.WriteAt(content, off)
 	r.must(errors.Join(err, f.Close()))

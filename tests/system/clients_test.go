@@ -16,7 +16,7 @@ import (
 // sampleImage writes a file with compressible data, incompressible data and holes.
 func sampleImage(t *testing.T, size int64) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "sample")
+	path := filepath.Join(t.TempDir(), "sample.raw")
 	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)

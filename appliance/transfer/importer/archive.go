@@ -138,7 +138,7 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 
 	err = verify()
 	if _, raw := src.(*packedSource); err == nil && raw && o.Format == "" {
-		err = checkRawName(contentName)
+		err = checkRaw(contentName, src)
 	}
 	if err != nil {
 		return nil, errors.Join(err, src.Close())
@@ -149,6 +149,7 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 // IsPacked reports whether src is unpacked while it is read, which makes it unsuitable for random
 // reads and for being opened often.
 func IsPacked(src Source) bool {
+	src, _ = unwatched(src)
 	switch src.(type) {
 	case *packedSource, *spooledSource:
 		return true

@@ -33,7 +33,7 @@ func NewBudget(bytes int64) *Budget {
 
 // Open reserves the memory for an import, and opens the source as o.Open does. If other imports
 // hold the memory, it first calls waiting(true), and waiting(false) when it continues. The caller
-// calls release after it has closed the source.
+// calls release after it has closed the source. Copy fails if a file of the source changes.
 //
 // The window that a compressed stream needs shows only while it is read, usually in its first
 // bytes. Open therefore starts with a small reservation, and starts again with a larger one if
@@ -49,8 +49,9 @@ func (b *Budget) Open(ctx context.Context, o Options, place string, waiting func
 			waiting(false)
 		}
 
+		o.watch = watch{}
 		if src, err = o.Open(ctx, place); err == nil {
-			return src, func() { b.free.Release(bytes) }, nil
+			return watchedSource{src, o.watch}, func() { b.free.Release(bytes) }, nil
 		}
 
 		b.free.Release(bytes)

@@ -30,6 +30,7 @@ type Sink interface {
 // Copy copies src to dst, which must be all zeroes. The copy is durable on return. report receives
 // the progress in bytes that have to be read, and is never called concurrently.
 func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int64)) error {
+	src, files := unwatched(src)
 	runs, data, err := dataOf(ctx, src, runsMax)
 	if err != nil {
 		return err
@@ -65,6 +66,9 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 		runs = runs[n:]
 	}
 
+	if err := files.check(); err != nil {
+		return err
+	}
 	return dst.Sync()
 }
 

@@ -163,7 +163,7 @@ func TestCopyFails(t *testing.T) {
 
 func TestOpenFile(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
-	path := filepath.Join(dir, "raw")
+	path := filepath.Join(dir, "disk.raw")
 	want := append(make([]byte, 1<<20), "the end"...)
 
 	if err := os.WriteFile(path, nil, 0o600); err != nil {

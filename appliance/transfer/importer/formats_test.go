@@ -32,6 +32,7 @@ func plainDisk(t *testing.T) ([]byte, string) {
 	_, _ = r.Read(b[:3<<20])
 	_, _ = r.Read(b[11<<20 : 12<<20])
 	_, _ = r.Read(b[len(b)-512:])
+	writeMBR(b, len(b))
 	path := filepath.Join(t.TempDir(), "disk.img")
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)

@@ -29,6 +29,7 @@ func newSample(t *testing.T) sample {
 	for i := range 200 << 10 {
 		s.disk[i], s.disk[len(s.disk)-1-i] = byte(r.IntN(16)), byte(r.IntN(16))
 	}
+	writeMBR(s.disk, len(s.disk))
 
 	if err := os.WriteFile(filepath.Join(s.dir, "disk.img"), s.disk, 0o600); err != nil {
 		t.Fatal(err)
@@ -37,6 +38,15 @@ func newSample(t *testing.T) sample {
 	tool(t, "qemu-img", "--version")
 	s.sh(t, "fallocate --dig-holes disk.img")
 	return s
+}
+
+// writeMBR gives a disk one partition that ends at the given byte.
+func writeMBR(disk []byte, end int) {
+	clear(disk[446:510])
+	disk[446+4] = 0x83
+	binary.LittleEndian.PutUint32(disk[446+8:], 1)
+	binary.LittleEndian.PutUint32(disk[446+12:], uint32(end/512-1))
+	disk[510], disk[511] = 0x55, 0xaa
 }
 
 func (s sample) sh(t *testing.T, script string) {

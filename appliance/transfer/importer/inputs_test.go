@@ -134,6 +134,50 @@ func TestNamesContradictContent(t *testing.T) {
 	}
 }
 
+func TestRawDiskNeedsEvidence(t *testing.T) {
+	const noTable = "cp disk.img d; dd if=/dev/zero of=d bs=512 count=1 conv=notrunc; "
+	const unknown = "has no partition table or file system"
+	runInputCases(t, "", []inputCase{
+		{"partition table", "cp disk.img x", ""},
+		{"unknown content", noTable + "mv d x", unknown},
+		{"unknown content, compressed", noTable + "gzip -1 <d >x", unknown},
+		{"unknown content in a tar", noTable + "mv d d.vbk; tar -cf x d.vbk", unknown},
+		{"first piece of a split disk", "head -c 1M disk.img >x", "only a part of a disk"},
+	})
+
+	tool(t, "mkfs.ext4", "-V")
+	s := newSample(t)
+	s.sh(t, noTable+"cp d d.raw; mkfs.ext4 -q fs 16M")
+	for name, format := range map[string]string{"d": "raw", "d.raw": "", "fs": ""} {
+		src, err := Open(t.Context(), filepath.Join(s.dir, name), format, false)
+		if err != nil || src.Close() != nil {
+			t.Errorf("%s with the format %q: %v", name, format, err)
+		}
+	}
+}
+
+// The writer opens each file only after the import has looked for writers, and sets its time back.
+func TestSourceThatChangesDuringTheCopy(t *testing.T) {
+	s := newSample(t)
+	s.sh(t, "gzip -1k disk.img; qemu-img convert -O vmdk -o subformat=monolithicFlat disk.img d.vmdk")
+
+	for source, written := range map[string]string{"disk.img": "disk.img", "disk.img.gz": "disk.img.gz", "d.vmdk": "d-flat.vmdk"} {
+		src, release, err := NewBudget(0).Open(t.Context(), Options{}, filepath.Join(s.dir, source), func(bool) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		s.sh(t, "f="+written+"; touch -r $f time; dd if=$f of=$f bs=1 count=1 conv=notrunc; touch -r time $f")
+		err = Copy(t.Context(), &slab{content: make([]byte, src.Size())}, src, func(int64, int64) {})
+		if !errors.Is(err, ErrBusy) {
+			t.Errorf("%s: got %v, want %v", source, err, ErrBusy)
+		}
+
+		_ = src.Close()
+		release()
+	}
+}
+
 // TestSourceThatIsBeingWritten covers every kind of local source, such as a download that has not
 // finished.
 func TestSourceThatIsBeingWritten(t *testing.T) {

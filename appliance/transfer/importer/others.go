@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 )
@@ -47,6 +48,21 @@ func (i imageInfo) externalFiles(at section) []string {
 	}
 
 	return out
+}
+
+// files returns the paths of all files that the image names, whether they are external or not.
+func (i imageInfo) files(at section) (paths []string) {
+	for _, f := range []string{i.Backing, i.Specific.Data.File} {
+		if f != "" && !filepath.IsAbs(f) {
+			f = filepath.Join(filepath.Dir(at.path), f)
+		}
+		paths = append(paths, f)
+	}
+
+	for _, e := range i.Specific.Data.Extents {
+		paths = append(paths, e.File)
+	}
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" || path == at.path })
 }
 
 // isItself reports whether file is QEMU's name for s itself, when s is a part of an archive or a

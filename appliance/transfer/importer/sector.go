@@ -29,6 +29,7 @@ var gptMagic = []byte("EFI PART")
 
 // SectorsOf detects the sector sizes of src.
 func SectorsOf(src Source) (s Sectors, err error) {
+	src, _ = unwatched(src)
 	if spooled, ok := src.(*spooledSource); ok {
 		src = spooled.Source
 	}

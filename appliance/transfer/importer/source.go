@@ -62,9 +62,10 @@ type Options struct {
 	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
 
 	InPlace  bool // refuse a disk that would have to be unpacked
-	Verified bool // skip the separate pass that verifies the checksums in an archive
+	Verified bool // the source was accepted before: skip the checksums in an archive, and the proof that a file is a raw disk
 
 	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
+	watch  watch // is given the files of the source before they are read
 }
 
 // Open opens place, which is an NBD URI or the absolute path of a local image, archive or block
@@ -93,6 +94,7 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(cmp.Or(member, place)))
 	}
 
+	o.watch.add(place)
 	at, err := whole(place)
 	if err != nil {
 		return nil, err
@@ -122,7 +124,7 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	format := o.Format
 	switch {
 	case format == "" && found == nil:
-		return openUnrecognized(at)
+		return o.openUnrecognized(at)
 	case format == "" && found.Kind != diskimage.Image:
 		return nil, fmt.Errorf("%w: %s is %s, which Weir does not read; %s", ErrSource, at.path, found.Name,
 			shell.Step("convert it to a plain disk first", found.Command(at.path)))
@@ -154,15 +156,17 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	if l := info.externalFiles(at); len(l) > 0 && !o.Others {
 		return nil, fmt.Errorf("%w: %s is not self-contained: it takes content from %q", ErrExternalFiles, at.path, l)
 	}
+	for _, file := range info.files(at) {
+		o.watch.add(file)
+	}
 	if err := checkNotTruncated(ctx, at, format, info); err != nil {
 		return nil, err
 	}
 	return openImage(ctx, at, format, size)
 }
 
-// openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently
-// something else.
-func openUnrecognized(at section) (Source, error) {
+// openUnrecognized opens a file without a known signature as a raw disk, if it is evidently one.
+func (o Options) openUnrecognized(at section) (Source, error) {
 	head, _, err := at.readEnds()
 	switch {
 	case err != nil:
@@ -170,10 +174,19 @@ func openUnrecognized(at section) (Source, error) {
 	case diskimage.IsText(head, at.len):
 		return nil, textError(at.path)
 	}
-	if err := checkRawName(cmp.Or(at.member, at.path)); err != nil {
-		return nil, err
+
+	src, err := openFile(at)
+	if err != nil || o.Verified {
+		return src, err
 	}
-	return openFile(at)
+	if info, err := os.Stat(at.path); err == nil && !info.Mode().IsRegular() {
+		return src, nil // a block device
+	}
+
+	if err := checkRaw(cmp.Or(at.member, at.path), src); err != nil {
+		return nil, errors.Join(err, src.Close())
+	}
+	return src, nil
 }
 
 func textError(what string) error {
