@@ -92,6 +92,15 @@ func Letter(system string, now time.Time, topic, state, subject, text string) Me
 	}
 }
 
+// sameMatter reports whether both messages are about the same alert, incident or report, so that
+// the later one makes the earlier one outdated.
+func (m *Message) sameMatter(other Message) bool {
+	if m.Status == statusLetter {
+		return m.Topic == other.Topic
+	}
+	return m.Rule == other.Rule && m.Subject == other.Subject
+}
+
 // subject returns the subject line of the mail for m.
 func (m *Message) subject() string {
 	if m.Status == statusLetter {

@@ -16,10 +16,10 @@ import (
 // Limits for delivering a message.
 const (
 	sendTimeout  = 20 * time.Second // per attempt
-	sendTries    = 12               // spans about six minutes, longer than a receiver takes to restart
+	sendTries    = 12               // in a row, which takes about six minutes; then the next message has its turn
 	sendDelayMin = time.Second
 	sendDelayMax = time.Minute
-	queueMax     = 64 // messages queued per receiver, including the one being sent
+	queueMax     = 64 // messages queued per receiver, beyond which the dispensable ones are dropped
 )
 
 // Receivers returns the configured webhooks and mail servers.
@@ -36,8 +36,9 @@ func Receivers(c config.Alerts) (out []Receiver) {
 // Sender delivers messages in order, with one goroutine per receiver. It is safe for concurrent
 // use.
 //
-// A message stays queued until it is delivered, is rejected or runs out of retries. The caller can
-// persist the result of Waiting across a restart, so that each message is sent at least once.
+// A message stays queued until it is delivered or rejected, however long the receiver is away,
+// unless a later message about the same alert replaces it. The caller can persist the result of
+// Waiting across a restart, so that each message is sent at least once.
 type Sender struct {
 	Outbox Outbox
 
@@ -127,7 +128,7 @@ func (s *Sender) Close() {
 }
 
 // Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full
-// queue drops its oldest alert, other than the one being sent.
+// queue drops an outdated message or a resolved alert, but never an alert that still fires.
 func (s *Sender) Send(m Message) {
 	for _, l := range s.all() {
 		if _, isMail := l.to.(*mailer); isMail == (m.Topic != "") {
@@ -167,17 +168,31 @@ func (s *Sender) queue(l *line, m Message) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if len(l.waiting) == queueMax {
-		i := 1 + max(0, slices.IndexFunc(l.waiting[1:], func(m Message) bool { return m.Status != statusLetter }))
+	l.waiting = append(l.waiting, m)
+	if i := dispensable(l.waiting); i > 0 {
 		s.log.Error("an alert was not sent, because too many are queued", "to", l.to.Name(), "rule", l.waiting[i].Rule, "subject", l.waiting[i].Subject)
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
 
-	l.waiting = append(l.waiting, m)
 	select {
 	case l.more <- struct{}{}:
 	default:
 	}
+}
+
+// dispensable returns the index of the message that a full queue can best do without, or 0 if there
+// is none. The first message is being sent, and stays.
+func dispensable(queue []Message) int {
+	if len(queue) <= queueMax {
+		return 0
+	}
+
+	for i := 1; i < len(queue); i++ {
+		if slices.ContainsFunc(queue[i+1:], queue[i].sameMatter) {
+			return i
+		}
+	}
+	return 1 + slices.IndexFunc(queue[1:], func(m Message) bool { return m.Status == StatusResolved })
 }
 
 // Waiting returns the nonempty queues, in the order of the receivers in the configuration.
@@ -223,11 +238,13 @@ func (s *Sender) run(ctx context.Context, l *line) {
 		if err != nil && ctx.Err() != nil {
 			return // the message stays queued
 		}
-		if err != nil {
+
+		again := l.done(err)
+		if again {
+			s.log.Warn("an alert has not been sent yet, and stays queued", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "err", err)
+		} else if err != nil {
 			s.log.Error("an alert was not sent", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "err", err)
 		}
-
-		l.done()
 		s.changed()
 	}
 }
@@ -241,10 +258,21 @@ func (l *line) first() (Message, bool) {
 	return l.waiting[0], true
 }
 
-func (l *line) done() {
+// done ends the turn of the first message, and reports whether it will have another. After a
+// failure that may pass, the message moves to the end, so that one message on which the receiver
+// always fails cannot hold up the others.
+func (l *line) done(err error) (again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	m := l.waiting[0]
 	l.waiting = slices.Delete(l.waiting, 0, 1)
+	if err == nil || errors.Is(err, errFinal) || slices.ContainsFunc(l.waiting, m.sameMatter) {
+		return false
+	}
+
+	l.waiting = append(l.waiting, m)
+	return true
 }
 
 // deliver sends m, unless it is a mail that another node delivers before this node's turn.

@@ -11,7 +11,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -86,13 +88,14 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-// Delivery to an unavailable receiver is abandoned after sendTries attempts, and after one attempt
-// if the receiver rejects the message.
-func TestTriesAreBounded(t *testing.T) {
-	for status, want := range map[int]int32{500: sendTries, 429: sendTries, 404: 1, 302: 1} {
+func TestOnlyARejectionEndsTheTries(t *testing.T) {
+	const failures = 5 * sendTries
+	for status, want := range map[int]int32{500: failures + 1, 429: failures + 1, 404: 1, 302: 1} {
 		var tries atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			tries.Add(1)
+			if tries.Add(1) > failures {
+				return
+			}
 			w.Header().Set("Location", "http://192.0.2.1/")
 			w.WriteHeader(status)
 		}))
@@ -101,8 +104,8 @@ func TestTriesAreBounded(t *testing.T) {
 		s.Send(message)
 		testenv.Until(t, "the end of the tries", func() bool { return len(s.Waiting()) == 0 })
 
-		if s.Outcomes()[0].Err == nil {
-			t.Errorf("%d: the receiver has no error", status)
+		if err := s.Outcomes()[0].Err; (err != nil) != (want == 1) {
+			t.Errorf("%d: the receiver has the error %v", status, err)
 		}
 		if got := tries.Load(); got != want {
 			t.Errorf("%d: %d tries, want %d", status, got, want)
@@ -110,6 +113,65 @@ func TestTriesAreBounded(t *testing.T) {
 
 		s.Close()
 		server.Close()
+	}
+}
+
+// receiverFunc is a Receiver that calls itself.
+type receiverFunc func(Message) error
+
+func (receiverFunc) Name() string { return "func" }
+
+func (f receiverFunc) Send(_ context.Context, m Message) error { return f(m) }
+
+// During an outage, more alerts fire than a queue holds, and one flaps. Afterwards the receiver
+// still fails on one message.
+func TestEveryFiringAlertOutlastsAnOutage(t *testing.T) {
+	var back atomic.Bool
+	var latest sync.Map // the status, by subject
+	to := receiverFunc(func(m Message) error {
+		if !back.Load() || m.Subject == "0" {
+			return errors.New("unreachable")
+		}
+		latest.Store(m.Subject, m.Status)
+		return nil
+	})
+
+	s := newSender([]Receiver{to}, func() {}, slog.New(slog.DiscardHandler), noPause)
+	defer s.Close()
+
+	const firing = 2 * queueMax
+	for i := range firing {
+		s.Send(Message{Status: StatusFiring, Subject: strconv.Itoa(i)})
+		s.Send(Message{Status: StatusResolved, Subject: "flapping"})
+		s.Send(Message{Status: StatusFiring, Subject: "flapping"})
+	}
+	if queued := len(s.Waiting()[0].Messages); queued > firing+queueMax {
+		t.Errorf("%d messages are queued for %d alerts", queued, firing+1)
+	}
+
+	back.Store(true)
+	testenv.Until(t, "one message is left", func() bool { return len(s.Waiting()[0].Messages) == 1 })
+	for i := 1; i < firing; i++ {
+		if _, ok := latest.Load(strconv.Itoa(i)); !ok {
+			t.Errorf("alert %d was not delivered", i)
+		}
+	}
+	if status, _ := latest.Load("flapping"); status != StatusFiring {
+		t.Errorf("the flapping alert was last reported as %v", status)
+	}
+}
+
+func TestWebhookTextSaysResolved(t *testing.T) {
+	var got Message
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_ = json.NewDecoder(r.Body).Decode(&got)
+	}))
+
+	to := Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL}}})[0]
+	err := SendOnce(t.Context(), to, Message{Status: StatusResolved, Text: "the disk is full"})
+	server.Close()
+	if err != nil || got.Text != "Resolved: the disk is full" {
+		t.Errorf("the text is %q: %v", got.Text, err)
 	}
 }
 

@@ -47,6 +47,10 @@ func (w *webhook) Name() string {
 // Send implements Receiver. It reads the token and CA files on every call, so that they can be
 // replaced at run time.
 func (w *webhook) Send(ctx context.Context, m Message) error {
+	if m.Status == StatusResolved { // chat services show only the text
+		m.Text = "Resolved: " + m.Text
+	}
+
 	b, err := json.Marshal(m)
 	if err != nil {
 		return err
