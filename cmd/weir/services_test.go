@@ -275,10 +275,22 @@ func TestHostWithBothRolesChoosesItsDaemon(t *testing.T) {
 		"volume resize own 1G": service.SecondGateway,
 		"volume create new 1G": service.SecondGateway,
 		"group quota own 1G":   service.SecondGateway,
-		"group quota web 1G":   service.Provider, // both sites have a volume with this name
+		"group quota db 1G":    service.Provider,
 	} {
 		h.expectChangeAt(t, command, want)
 	}
+
+	// Both sites have these names.
+	for _, daemon := range []*fakeDaemon{h[service.Provider], h[service.SecondGateway]} {
+		daemon.reads["/clones"] = api.CloneList{Items: []api.Clone{{Name: "test"}}}
+	}
+	for _, command := range []string{
+		"group quota web 1G", "snapshot delete web@nightly --yes", "snapshot retention web --keep-last 1 --yes",
+		"snapshot export web@nightly out.raw", "clone delete test --yes", "protect stop mail",
+	} {
+		expectText(t, h.expectChangeAt(t, command, ""), "both sites", "--service source")
+	}
+	h.expectChangeAt(t, "group quota web 1G --service provider", service.Provider)
 
 	refusal := h.expectChangeAt(t, "volume delete mail --yes", "")
 	expectText(t, refusal, "weir volume delete mail --yes --service source", "weir volume delete mail --yes --service gateway")
@@ -293,7 +305,7 @@ func TestHostWithBothRolesChoosesItsDaemon(t *testing.T) {
 
 	// A daemon that is starting or down is not replaced by one that has a namesake.
 	h[service.Provider].status = api.Status{Role: api.RoleProvider, Health: api.Health{State: api.HealthStarting}}
-	h.expectChangeAt(t, "group quota web 1G", service.Provider)
+	h.expectChangeAt(t, "group quota web 1G", "")
 	h[service.SecondGateway].Close()
 	h.expectChangeAt(t, "volume delete mail --yes", "")
 }

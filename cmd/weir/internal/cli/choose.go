@@ -35,7 +35,7 @@ func (in *invocation) choose() (Service, error) {
 		return in.node(), nil
 	case path == "migrate domain", path == "migrate status":
 		if yes, _ := in.answers(in.node(), in.knowsMigration); yes {
-			return in.node(), nil
+			return in.node(), in.checkOneSite(in.node(), in.subject.exists)
 		}
 	case path == "volume show" && !in.hasBothRoles():
 		if found := in.holders(in.gateways(), in.subject.exists); len(found) > 0 {
@@ -59,13 +59,13 @@ func (in *invocation) choose() (Service, error) {
 
 	switch in.target {
 	case NodeFirst, EachCluster:
-		return in.chooseNodeFirst(), nil
+		return in.chooseNodeFirst()
 	case TheGateway, EachGateway:
 		return in.chooseGateway()
 	case TheServer:
 		return in.chooseServer()
 	case SourceFirst:
-		return in.chooseSourceFirst(), nil
+		return in.chooseSourceFirst()
 	case TheSource:
 		return in.source(), nil
 	case TheNodeUnlessChosen:
@@ -100,28 +100,60 @@ func (in *invocation) holders(candidates []Service, q question) (found []Service
 	return found
 }
 
-func (in *invocation) chooseNodeFirst() Service {
+// checkOneSite refuses a command whose subject is at the chosen service, if a service of the other
+// site has it too, or does not answer whether it does. Only a host with both roles has two sites:
+// that of its source gateway, and that of its node and standby gateway.
+func (in *invocation) checkOneSite(chosen Service, hasSubject question) error {
+	if !in.hasBothRoles() || in.subject.name == "" {
+		return nil
+	}
+
+	for _, s := range in.services {
+		sameSite := (s.Name == sourceName) == (chosen.Name == sourceName)
+		if sameSite {
+			continue
+		}
+
+		switch yes, err := in.answers(s, hasSubject); {
+		case yes:
+			return in.ambiguous("both sites of this computer have "+in.subject.title(), []Service{chosen, s})
+		case err != nil:
+			return in.ambiguous(s.Title+" does not answer, and could be meant", []Service{chosen, s})
+		}
+	}
+
+	return nil
+}
+
+func (in *invocation) chooseNodeFirst() (Service, error) {
 	if in.subject.name == "" {
 		in.noteDirection()
-		return in.node()
+		return in.node(), nil
+	}
+
+	others := in.holders(in.gateways(), in.subject.exists)
+	atNode, err := in.answers(in.node(), in.subject.exists)
+	if !atNode && len(others) == 0 {
+		return in.node(), nil // the command reports that it is unknown, or why the node does not answer
+	}
+
+	chosen := in.node()
+	if !atNode && err == nil {
+		chosen, others = others[0], others[1:]
+	}
+	if err := in.checkOneSite(chosen, in.subject.exists); err != nil {
+		return Service{}, err
 	}
 
 	// The node and the gateway of one cluster have the same volumes, groups, disks and pins.
-	others := in.holders(in.gateways(), in.subject.exists)
-	ofCluster := slices.Contains([]string{volumeWord, "DISK", "PIN"}, in.subject.word)
-	if yes, err := in.answers(in.node(), in.subject.exists); yes || err != nil || len(others) == 0 {
-		if ofCluster {
-			others = slices.DeleteFunc(others, func(s Service) bool { return s.Name != sourceName })
-		}
+	switch {
+	case slices.Contains([]string{volumeWord, "DISK", "PIN"}, in.subject.word):
+	case chosen.Name == in.node().Name:
 		in.noteOthers("has "+in.subject.title(), others)
-		return in.node()
+	default:
+		in.note("this command goes to %s, which has %s", chosen.Title, in.subject.title())
 	}
-
-	if !ofCluster {
-		in.note("this command goes to %s, which has %s", others[0].Title, in.subject.title())
-	}
-	in.noteNamesakes(others[1:])
-	return others[0]
+	return chosen, nil
 }
 
 // noteNamesakes names the services that were not chosen, but also have the subject.
@@ -178,6 +210,9 @@ func (in *invocation) chooseServer() (Service, error) {
 		return in.chooseGateway()
 	}
 	if cloned, err := in.answers(in.node(), in.subject.isCloned); cloned || err != nil {
+		if err := in.checkOneSite(in.node(), in.subject.exists); err != nil {
+			return Service{}, err
+		}
 		in.noteOthers("has "+in.subject.title(), in.holders(in.gateways(), in.subject.exists))
 		return in.node(), nil
 	}
@@ -187,30 +222,28 @@ func (in *invocation) chooseServer() (Service, error) {
 // chooseForExport returns the service that serves VOLUME@CLONE or VOLUME@POINT.
 func (in *invocation) chooseForExport() (Service, error) {
 	if found := in.holders(in.services, in.subject.isCloned); len(found) > 0 {
+		if err := in.checkOneSite(found[0], in.subject.isCloned); err != nil {
+			return Service{}, err
+		}
 		in.noteNamesakes(found[1:])
 		return found[0], nil
 	}
 	if in.given("device") { // a node serves the recovery points of all its volumes
-		return in.chooseNodeFirst(), nil
+		return in.chooseNodeFirst()
 	}
 	return in.chooseGateway()
 }
 
-func (in *invocation) chooseSourceFirst() Service {
+func (in *invocation) chooseSourceFirst() (Service, error) {
 	if in.subject.name == "" || len(in.gateways()) == 1 {
-		return in.source()
+		return in.source(), nil
 	}
 
 	others := in.holders(in.gateways()[1:], in.subject.exists)
 	if len(others) == 0 {
-		return in.source()
+		return in.source(), nil
 	}
-
-	if yes, err := in.answers(in.source(), in.subject.existsOrIsMachine); yes || err != nil {
-		in.noteNamesakes(others)
-		return in.source()
-	}
-	return others[0]
+	return others[0], in.checkOneSite(others[0], in.subject.existsOrIsMachine)
 }
 
 // homeFlags are the flags of weir failback that only a gateway uses.

@@ -59,6 +59,7 @@ const (
 	TheNodeUnlessChosen
 
 	// NodeFirst is the node if it has the command's subject, and otherwise the gateway that does.
+	// The command is refused if two sites have the subject.
 	NodeFirst
 
 	// TheGateway is the gateway that has the subject. The command is refused if two have it.
@@ -67,7 +68,8 @@ const (
 	// TheServer is the node if it serves a clone of the volume, and otherwise TheGateway.
 	TheServer
 
-	// SourceFirst is the gateway of the host's own VMs, unless only another one has the subject.
+	// SourceFirst is the gateway of the host's own VMs, unless another one has the subject.
+	// The command is refused if both have it.
 	SourceFirst
 
 	// TheSource is the gateway of the host's own VMs.
