@@ -83,6 +83,13 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 		return err
 	}
 
+	req.in, err = r.Complete(req.in, req.Body, func(read *calls.Spec) (any, error) {
+		return d.routes.read(req.http.Context(), read, req.Path)
+	})
+	if err != nil {
+		return err
+	}
+
 	req.status = r.Status
 
 	switch {

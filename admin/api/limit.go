@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Limit is the bandwidth limit of a group and the schedule that sets it.
 type Limit struct {
@@ -17,5 +20,16 @@ const LimitDefault = "default"
 // LimitChange sets a new bandwidth schedule for a group.
 type LimitChange struct {
 	Schedule string `json:"schedule" doc:"such as 08:00-18:00 mon-fri 20Mbit; else unlimited. default: what is configured"`
-	Zone     string `json:"zone,omitempty" doc:"name of the time zone, such as Europe/Vienna; absent: the machine's"`
+	Zone     string `json:"zone,omitempty" doc:"name of the time zone, such as Europe/Vienna; empty: the machine's"`
+}
+
+// Setting returns the change that sets the limit as it is. l may be nil.
+func (l *Limit) Setting() LimitChange {
+	switch {
+	case l == nil:
+		return LimitChange{Schedule: LimitDefault}
+	case strings.Contains(l.Zone, " "): // the machine's own zone is described in words
+		return LimitChange{Schedule: l.Schedule}
+	}
+	return LimitChange{Schedule: l.Schedule, Zone: l.Zone}
 }

@@ -137,7 +137,7 @@ type ProtectionStart struct {
 type ProtectionSettings struct {
 	Kind   string  `json:"kind" enum:"vm,server,other"`
 	Source string  `json:"source,omitempty" doc:"where the machine runs, for people to read"`
-	Every  float64 `json:"every_seconds,omitempty" doc:"interval between rounds; 30 when absent"`
+	Every  float64 `json:"every_seconds,omitempty" doc:"interval between rounds; absent: unchanged, at first 30"`
 }
 
 // ProtectionStandby asks for a standby disk for every present and future volume of a machine.

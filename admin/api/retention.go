@@ -35,6 +35,19 @@ func (r Retention) Counts() Retention {
 // KeepsAll reports whether the rule deletes no point.
 func (r Retention) KeepsAll() bool { return r.Counts() == Retention{} }
 
+// KeepsLessThan reports whether some part of the rule is shorter than in another rule.
+func (r Retention) KeepsLessThan(other Retention) bool {
+	switch {
+	case r.JournalSeconds < other.JournalSeconds:
+		return true
+	case r.KeepsAll() || other.KeepsAll():
+		return !r.KeepsAll()
+	}
+
+	return r.Last < other.Last || r.Minutely < other.Minutely || r.Hourly < other.Hourly || r.Daily < other.Daily ||
+		r.Weekly < other.Weekly || r.Monthly < other.Monthly || r.Yearly < other.Yearly
+}
+
 // Text lists what the rule keeps, for example "10 last, 7 daily, a journal of 24 hours".
 func (r Retention) Text() string {
 	var parts []string

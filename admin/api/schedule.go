@@ -4,10 +4,10 @@ import "time"
 
 // ScheduleSet says when a gateway creates snapshots of a group, and how long it keeps them.
 type ScheduleSet struct {
-	EverySeconds  int64    `json:"every_seconds,omitempty" doc:"whole minutes that divide a day; a day when absent"`
-	At            string   `json:"at,omitempty" doc:"the time of day of one of the snapshots, as HH:MM; 00:00 when absent"`
-	Days          []string `json:"days,omitempty" doc:"the weekdays with snapshots, from mon to sun; all when absent"`
-	Zone          string   `json:"zone,omitempty" doc:"IANA time zone; the gateway's when absent"`
+	EverySeconds  int64    `json:"every_seconds,omitempty" doc:"whole minutes that divide a day; at first a day"`
+	At            string   `json:"at,omitempty" doc:"the time of day of one of the snapshots, as HH:MM; at first 00:00"`
+	Days          []string `json:"days,omitempty" doc:"the weekdays with snapshots, from mon to sun; empty: all"`
+	Zone          string   `json:"zone,omitempty" doc:"IANA time zone; empty: the gateway's"`
 	ExpireSeconds int64    `json:"expire_seconds" doc:"how long each snapshot is kept; the newest one stays beyond that"`
 	Consistent    bool     `json:"consistent,omitempty" doc:"run the freeze and thaw hooks around each snapshot"`
 }

@@ -41,6 +41,7 @@ type Spec struct {
 	Streamed         bool         // that body is an io.Reader instead of a []byte
 
 	forAdmins func(in any) bool // see adminIf
+	keeps     *keeper           // for a call whose body has several settings
 }
 
 // Call is an API call with input In and response Out.

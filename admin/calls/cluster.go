@@ -40,6 +40,7 @@ var (
 		Summary: "Set whether unreachable nodes are removed automatically",
 		Role:    Admin,
 		State:   whole(GetAutopilot),
+		keeps:   keeping(GetAutopilot, func(in *With[api.Autopilot], now api.Autopilot, _ []byte) { in.Body = now }),
 	})
 
 	CreateJoinToken = declare[With[api.JoinTokenCreate], api.JoinToken]("createJoinToken", "POST /cluster/tokens", Spec{

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Encode makes a request of the call's input. Zero values are left out.
+// Encode makes a request of the call's input. Zero values are left out, except in a body of settings.
 func (s *Spec) Encode(in any) (r Request, err error) {
 	r = Request{Path: map[string]string{}, Query: url.Values{}, Header: http.Header{}}
 	v := reflect.ValueOf(in)
@@ -39,7 +39,9 @@ func (s *Spec) Encode(in any) (r Request, err error) {
 		r.Header.Set("Content-Type", "application/octet-stream")
 	}
 
-	if s.Body != nil {
+	if s.keeps != nil {
+		r.Body, err = json.Marshal(allFields(v.FieldByName("Body")))
+	} else if s.Body != nil {
 		r.Body, err = json.Marshal(v.FieldByName("Body").Interface())
 	}
 	return r, err

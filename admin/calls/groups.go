@@ -2,6 +2,7 @@ package calls
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -34,6 +35,14 @@ var (
 	ChangeGroup = declare[ToGroup[api.GroupChange], api.Group]("changeGroup", "PATCH /groups/{group}", Spec{
 		Summary: "Change the settings of a group; they survive a restart",
 		State:   groupState,
+		keeps: keeping(GetGroup, func(in *ToGroup[api.GroupChange], now api.Group, _ []byte) {
+			if in.Body.Limit != nil {
+				*in.Body.Limit = now.Limit.Setting()
+			}
+			if in.Body.Standby != nil {
+				*in.Body.Standby = api.StandbyPolicy{Mode: now.Standby.Mode, Except: slices.Clone(now.Standby.Except)}
+			}
+		}),
 	})
 
 	DecideGroup = declare[ToGroup[api.GroupAct], api.GroupDecision]("decideGroup", "POST /groups/{group}/act", Spec{
@@ -46,6 +55,11 @@ var (
 	SetGroupMode = declare[ToGroup[api.GroupMode], api.GroupMode]("setGroupMode", "PUT /groups/{group}/mode", Spec{
 		Summary: "Set whether a flush waits for its commit, and for how long",
 		State:   modeState,
+		keeps: keeping(GetGroup, func(in *ToGroup[api.GroupMode], now api.Group, _ []byte) {
+			if in.Body.Mode != api.ModeAsync { // that mode has no other setting
+				in.Body = now.Mode
+			}
+		}),
 	})
 
 	ExplainLag = declare[OfGroup, api.Lag]("explainLag", "GET /groups/{group}/lag", Spec{

@@ -11,8 +11,11 @@ var (
 	})
 
 	SetRetention = declare[ToGroup[api.RetentionSet], api.RetentionPlan]("setRetention", "PUT /groups/{group}/retention", Spec{
-		Summary: "Replace the retention rule of a group, or show what a rule would delete",
+		Summary: "Change the retention rule of a group, or show what a rule would delete",
 		State:   part(GetRetention, func(p api.RetentionPlan) any { return p.Retention }),
+		keeps: keeping(GetRetention, func(in *ToGroup[api.RetentionSet], now api.RetentionPlan, body []byte) {
+			keepRule(&in.Body.Retention, now.Retention, body)
+		}),
 	})
 
 	ThinPoints = declare[ToGroup[api.ThinRequest], api.Thinned]("thinPoints", "POST /groups/{group}/thin", Spec{
@@ -36,6 +39,7 @@ var (
 	SetLock = declare[ToGroup[api.LockSet], api.Lock]("setLock", "PUT /groups/{group}/lock", Spec{
 		Summary: "At a provider node: set the lock of a group, or show how much space it needs",
 		State:   part(GetLock, func(l api.Lock) any { return fields{"days": l.Days, "quota_bytes": l.QuotaBytes} }),
+		keeps:   keeping(GetLock, func(in *ToGroup[api.LockSet], now api.Lock, _ []byte) { in.Body.Days = now.Days }),
 	})
 
 	GetMinimumRetention = declare[None, api.MinimumRetention]("getMinimumRetention", "GET /cluster/retention", Spec{
@@ -56,6 +60,11 @@ var (
 		Summary: "At a provider node: change the default retention rule or standby directory",
 		Role:    Admin,
 		State:   whole(GetDefaults),
+		keeps: keeping(GetDefaults, func(in *With[api.DefaultsSet], now api.Defaults, body []byte) {
+			if in.Body.Retention != nil {
+				keepRule(in.Body.Retention, now.Retention, body)
+			}
+		}),
 	})
 
 	ListPins = declare[None, api.PinList]("listPins", "GET /pins", Spec{

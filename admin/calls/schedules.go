@@ -1,6 +1,8 @@
 package calls
 
 import (
+	"slices"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -11,8 +13,16 @@ var (
 	})
 
 	SetSchedule = declare[SetScheduleIn, api.Schedule]("setSchedule", "PUT /groups/{group}/schedules/{schedule}", Spec{
-		Summary: "Create or replace a snapshot schedule",
+		Summary: "Create or change a snapshot schedule",
 		State:   scheduleState,
+		keeps: keeping(ListSchedules, func(in *SetScheduleIn, now api.ScheduleList, _ []byte) {
+			for _, s := range now.Items {
+				if s.Name == in.Schedule {
+					in.Body = s.ScheduleSet
+					in.Body.Days = slices.Clone(s.Days)
+				}
+			}
+		}),
 	})
 
 	DeleteSchedule = declare[OfSchedule, None]("deleteSchedule", "DELETE /groups/{group}/schedules/{schedule}", Spec{

@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -69,14 +68,8 @@ type groupSetting struct {
 // Counts returns the fields of the form for the retention rule.
 func (g groupSetting) Counts() []keepCount { return keepCounts(&g.Rule) }
 
-// Zone returns the time zone of the group's bandwidth limit. It returns "" for the machine's zone,
-// which the status describes in words.
-func (g groupSetting) Zone() string {
-	if g.Limit == nil || strings.Contains(g.Limit.Zone, " ") {
-		return ""
-	}
-	return g.Limit.Zone
-}
+// Zone returns the time zone of the group's bandwidth limit, or "" for the machine's zone.
+func (g groupSetting) Zone() string { return g.Limit.Setting().Zone }
 
 func settingsOf(ctx context.Context, v *visit) settingsView {
 	src := v.site.opt.Source

@@ -58,7 +58,8 @@ func TestFindTheMoment(t *testing.T) {
 	}
 
 	write(64, 4096)
-	weir("snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h")
+	weir("snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	write(64, 1000)
 	good := write(64, 8)
 	image := filepath.Join(t.TempDir(), "good")

@@ -97,7 +97,8 @@ func TestLostFile(t *testing.T) {
 	other := create("/docs/offer.pdf")
 	work(1)
 	weir("snapshot", "create", "files@monday")
-	weir("snapshot", "retention", "files", "--keep-last", "2", "--keep-journal", "1h")
+	weir("snapshot", "retention", "files", "--keep-last", "2", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	work(1)
 
 	remove("/docs/contract.pdf")

@@ -57,7 +57,7 @@ func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 	s.refused(s.node, "has no directory", "cluster", "defaults", "--standby", s.path("missing"))
 	s.weir(s.node, "cluster", "defaults", "--keep-daily", "1", "--dry-run")
 	s.prints("every point", s.weir(s.node, "snapshot", "retention", "web"))
-	s.weir(s.node, "cluster", "defaults", "--keep-daily", "7", "--keep-weekly", "4", "--standby", s.path("standby"))
+	s.weir(s.node, "cluster", "defaults", "--keep-daily", "7", "--keep-weekly", "4", "--yes", "--standby", s.path("standby"))
 	s.defineOther(s.b, "web")
 	s.weir(s.b.gateway, s.protect(s.b, "--all")...)
 	s.awaitStandbyFiles("b-web-vda.raw", "web-vda.raw")
@@ -69,7 +69,7 @@ func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 
 	s.weir(s.node, "snapshot", "retention", "web", "--keep-daily", "30")
 	s.prints("own retention  web\n", s.weir(s.node, "cluster", "defaults", "--keep-daily", "8"))
-	s.prints("8 daily", s.weir(s.node, "snapshot", "retention", "web", "--default"))
+	s.prints("8 daily", s.weir(s.node, "snapshot", "retention", "web", "--default", "--yes"))
 	s.weir(s.node, "cluster", "defaults", "--keep-daily", "9")
 	s.prints("9 daily", s.weir(s.node, "snapshot", "retention", "web"))
 

@@ -29,7 +29,7 @@ func TestReplaceStandbyHost(t *testing.T) {
 	source.await("weir protect list | grep 'protected.*ready'")
 	source.run(`systemd-run systemd-socket-activate --listen 127.0.0.1:9 --accept --inetd /bin/sh -c 'read request; printf "HTTP/1.0 204 OK\r\n\r\n"; cat >/dev/null'`)
 	source.await("weir alert add --webhook http://127.0.0.1:9/ops")
-	source.run(`weir snapshot retention db-vda --keep-last 33 --keep-daily 21; weir snapshot schedule set nightly --at 02:00 --expire 14d --group db
+	source.run(`weir snapshot retention db-vda --keep-last 33 --keep-daily 21 --yes; weir snapshot schedule set nightly --at 02:00 --expire 14d --group db
 		weir user add ann --role viewer <<<"a long enough password"`)
 	standby.run("weir recovery new site --bridge br0 --set; weir cluster retention 9")
 	standby.run("weir backup fetch /tmp/p1.tar")

@@ -162,7 +162,7 @@ func thinLockedPoints(t *testing.T, l *lab) {
 	}
 
 	advice := s.printed(faults[0].Action, "weir snapshot thin")
-	s.refused("nothing was deleted", node, advice...)
+	s.refused("add --yes", node, advice...)
 	s.refused("root on a provider node", "gw1", append(advice, "--yes")...)
 	s.weir(node, append(advice, "--yes")...)
 	want[api.LatestPoint] = rewrite()

@@ -91,7 +91,7 @@ func TestBucketIsASlowDisk(t *testing.T) {
 		}
 	}
 
-	waiting("web@c", func() { weir(t, ctx, d, "clone", "delete", "c", "--force") })
+	waiting("web@c", func() { weir(t, ctx, d, "clone", "delete", "c", "--force", "--yes") })
 	waiting("web@p", func() {
 		if err := d.Stop(); err != nil {
 			t.Error(err)

@@ -166,7 +166,7 @@ func TestTestFailover(t *testing.T) {
 
 	atLeast(count.last.Load() + 10)
 	weir(t, ctx, d, "wait", "v", "--timeout", "60s") // replication continues
-	weir(t, ctx, d, "clone", "delete", "failover")
+	weir(t, ctx, d, "clone", "delete", "failover", "--yes")
 
 	if out := weir(t, ctx, d, "clone", "list"); strings.Contains(out, "failover") {
 		t.Errorf("the clone is listed still: %s", out)
@@ -183,7 +183,7 @@ func TestTestFailover(t *testing.T) {
 		t.Errorf("left of the clones: %v; before: %v", after, before)
 	}
 
-	weir(t, ctx, d, "snapshot", "delete", "v@drill") // nothing holds it
+	weir(t, ctx, d, "snapshot", "delete", "v@drill", "--yes") // nothing holds it
 	if err := count.end(); err != nil {
 		t.Errorf("the source: %v", err)
 	}

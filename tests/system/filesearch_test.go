@@ -288,7 +288,8 @@ func testFileSearch(t *testing.T, system string) {
 	mount := attachExport(t, ctx, nbdURI(d, "v"))
 	run(t, ctx, "mkfs."+system, "-q", mount.Device())
 	run(t, ctx, "mount", "-t", system, mount.Device(), mount.Dir)
-	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "1", "--keep-journal", "1h")
+	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "1", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 
 	m := &filesModel{t: t, ctx: ctx, d: d, rng: testenv.Rand(t), dir: mount.Dir, files: map[string]string{}, lost: map[string]bool{}}
 	changing := []string{"a", "b", "docs/it's $HOME", "docs/-c", "docs/d", "docs/e"}

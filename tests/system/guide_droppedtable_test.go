@@ -55,7 +55,8 @@ func TestGuideDroppedTable(t *testing.T) {
 		printf "listen_addresses = ''\nunix_socket_directories = '$PWD'\nlog_statement = ddl\n" >>data/postgresql.conf
 		sync -f . data/pg_wal/; pg_ctl start -D data -l server.log; createdb shop`)
 
-	weir(t, ctx, d, "snapshot", "retention", "db", "--keep-last", "2", "--keep-journal", "1h")
+	weir(t, ctx, d, "snapshot", "retention", "db", "--keep-last", "2", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	sql("CREATE TABLE orders AS SELECT n, md5(random()::text) AS item FROM generate_series(1, 1000) n")
 	sql("CHECKPOINT")
 	tableFile := "/data/" + sql("SELECT pg_relation_filepath('orders')")

@@ -88,7 +88,8 @@ func TestGuideLocks(t *testing.T) {
 	r.Aside("gw$ weir group lock main none --shorten", 8,
 		"weir: not allowed: a gateway cannot change the lock of its group (run the command on a provider node)")
 	r.Fails("snapshot delete", 5)
-	s.weir("snapshot", "retention", "web", "--keep-last", "1")
+	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-journal", "0",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	s.weir("volume", "delete", "web", "--yes")
 	s.weir("wait", "a")
 	s.thinnedTo(2)
@@ -136,8 +137,8 @@ func TestGuideRetention(t *testing.T) {
 	r.Run("retention web")
 	r.AwaitAside("$ weir status", 0, "…", "points reach back to 2026-12-17 23:59:59 (…)", "…")
 	r.Run("--keep-hourly")
-	r.Aside("$ weir snapshot retention web --keep-last 1 --keep-minutely 180", 0, "group main keeps 1 last, 180 minutely, and named points", "…")
-	r.Aside("$ weir snapshot retention web --default", 0, "group main keeps 120 last, 60 minutely, 24 hourly, 9 daily, a journal of 24 hours, and named points", "…")
+	r.Aside("$ weir snapshot retention web --keep-minutely 180", 0, "group main keeps 12 last, 180 minutely, 48 hourly, 9 daily, 4 weekly, a journal of 24 hours, and named points", "…")
+	r.Aside("$ weir snapshot retention web --default --yes", 0, "group main keeps 120 last, 60 minutely, 24 hourly, 9 daily, a journal of 24 hours, and named points", "…")
 
 	write := func(provider, gateway time.Duration) api.Snapshot {
 		s.setClock(t, "p1", provider)
@@ -162,7 +163,8 @@ func TestGuideRetention(t *testing.T) {
 		write(9*time.Hour, h*time.Hour)
 	}
 
-	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5")
+	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5",
+		"--keep-minutely", "0", "--keep-daily", "0", "--keep-journal", "0", "--yes")
 	s.thinnedTo(5)
 
 	for _, want := range hourly {

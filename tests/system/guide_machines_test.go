@@ -204,7 +204,7 @@ func (s moveSites) fillsAfterRestart(t *testing.T, ctx context.Context, group, c
 		t.Fatal(err)
 	}
 
-	weir(t, ctx, s.provider, "clone", "delete", clone, "--force")
+	weir(t, ctx, s.provider, "clone", "delete", clone, "--force", "--yes")
 	weir(t, ctx, s.provider, "snapshot", "serve", "web@good", "--writable", "--name", clone, "--place", "web="+place)
 	if domain := weir(t, ctx, s.provider, "migrate", "domain", "--failover", "gw1/main"); !strings.Contains(domain, `protocol="nbd" name="web@`+clone) {
 		t.Errorf("the machine must use an unfilled clone over NBD:\n%s", domain)

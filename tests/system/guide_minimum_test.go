@@ -39,8 +39,8 @@ func TestGuideMinimumRetention(t *testing.T) {
 	s.write(4)
 	s.weir("snapshot", "delete", "web@first", "--yes")
 	s.weir("snapshot", "delete", "web@good", "--yes")
-	s.weir("snapshot", "retention", "web", "--keep-last", "50", "--keep-daily", "7")
-	r.Aside("gw$ weir snapshot retention web --keep-last 1 --dry-run", 5, "… minimum retention…", "…")
+	s.weir("snapshot", "retention", "web", "--keep-last", "50", "--keep-daily", "7", "--yes")
+	r.Aside("gw$ weir snapshot retention web --keep-daily 1 --dry-run", 5, "… minimum retention…", "…")
 	s.weir("group", "create", "shop")
 	s.weir("volume", "create", "db", "1M", "--group", "shop")
 	s.weir("wait", "db")
@@ -69,7 +69,7 @@ func TestGuideMinimumRetention(t *testing.T) {
 	s.setClock(t, gatewayClock, 100*24*time.Hour)
 	testenv.Eventually(t, "the clock is set", func() error { return tells(s.ctx, s.gateway, 100*24*time.Hour) })
 	s.write(5)
-	r.Fails("--keep-last 1", 5)
+	r.Fails("--keep-daily 1", 5)
 	r.Aside("gw$ weir snapshot delete --yes web@"+good, 5, "… minimum retention…", "…")
 
 	for _, event := range []string{"snapshot.deleted", "gateway.clock", "deletion.refused"} {

@@ -121,8 +121,8 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.page.Run("migrate domain")
 	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@trial-run"), 0, 1)
 	qemuBlock(t, ctx, "write", nbdURI(s.provider, "web@trial-run"), 0, 9)
-	s.page.AwaitAside("p1$ weir clone delete trial-run", 0)
-	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial")
+	s.page.AwaitAside("p1$ weir clone delete trial-run --yes", 0)
+	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial", "--yes")
 
 	s.page.Open("moving.md", "Move the volumes")
 	s.page.Run("migrate start")

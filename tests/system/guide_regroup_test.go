@@ -49,10 +49,10 @@ func TestGuideRegroup(t *testing.T) {
 	weir(t, ctx, d, "clone", "delete", "drill-shop")
 	weir(t, ctx, d, "clone", "delete", "drill-billing")
 
-	page.Aside("gw$ weir snapshot delete web@close", 5,
+	page.Aside("gw$ weir snapshot delete web@close --yes", 5,
 		"weir: conflict: point close is part of a snapshot of the groups shop,billing, whose points are kept together",
 		"to delete them all:", "weir snapshot delete --group shop,billing close")
 
 	declined(t, ctx, d, 5, "snapshot", "delete", "--group", "shop", "close")
-	weir(t, ctx, d, "snapshot", "delete", "--group", "shop,billing", "close")
+	weir(t, ctx, d, "snapshot", "delete", "--group", "shop,billing", "close", "--yes")
 }

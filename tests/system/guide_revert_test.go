@@ -79,7 +79,7 @@ func TestGuideRevert(t *testing.T) {
 	page.Aside("gw$ weir restore main/typo --yes --at "+before, 4, "…")
 	page.Aside("gw$ weir restore main/db --yes --at "+before, 0, "reverted to point "+before+" of …", "…")
 	shows("bad.img", 7)
-	weir(t, ctx, d, "snapshot", "delete", "web@"+before)
+	weir(t, ctx, d, "snapshot", "delete", "web@"+before, "--yes")
 	verified(t, ctx, d)
 }
 

@@ -49,7 +49,7 @@ func TestInstantCutoverIsTakenBack(t *testing.T) {
 	}
 
 	declined(t, ctx, d, 5, "group", "takeover", "main") // the host's writes would be lost
-	weir(t, ctx, s.provider, "clone", "delete", m.Clone.Name, "--force")
+	weir(t, ctx, s.provider, "clone", "delete", m.Clone.Name, "--force", "--yes")
 	weir(t, ctx, d, "group", "takeover", "main")
 
 	testenv.Eventually(t, "the source takes writes again", func() error {

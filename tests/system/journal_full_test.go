@@ -44,7 +44,8 @@ func TestJournalOfAMachine(t *testing.T) {
 	web := s.addVM("web", "qcow2", 8<<20, textBlocks("web"))
 	s.awaitProtected(s.home, "web")
 	s.setPlan("[[{group: gw1/web}]]")
-	s.weir(s.home.Daemon, "snapshot", "retention", "web-vda", "--keep-last", "1", "--keep-journal", "1h")
+	s.weir(s.home.Daemon, "snapshot", "retention", "web-vda", "--keep-last", "1", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 
 	var rounds []journalRound
 	for n := range 5 {

@@ -48,7 +48,8 @@ func newJournalModel(t *testing.T, ctx context.Context, gateway *harness.Daemon,
 	}
 	m.note()
 	m.weir(gateway, "wait", "v")
-	m.weir(gateway, "snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h")
+	m.weir(gateway, "snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h",
+		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	return m
 }
 
@@ -267,12 +268,12 @@ func TestJournalRule(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
 	rule := func(flags ...string) string {
-		return weir(t, ctx, d, append([]string{"snapshot", "retention", "v"}, flags...)...)
+		return weir(t, ctx, d, append([]string{"snapshot", "retention", "v", "--yes"}, flags...)...)
 	}
 
 	weir(t, ctx, d, "wait", "v")
 	wants(t, rule(), "a journal of 24 hours")
-	wants(t, rule("--keep-last", "0"), "keeps every point, and named")
+	wants(t, rule("--keep-last", "0", "--keep-journal", "0"), "keeps every point, and named")
 	wants(t, rule("--default"), "a journal of 24 hours")
 	rule("--keep-last", "0")
 	wants(t, rule("--keep-journal", "7d"), "keeps every point, a journal of 7 days")
@@ -280,7 +281,7 @@ func TestJournalRule(t *testing.T) {
 	wants(t, rule("--keep-journal", "0"), "keeps 1 last, 3 daily, and named")
 	wants(t, declined(t, ctx, d, 2, "snapshot", "retention", "v", "--keep-journal", "31d"), "between 0 and 30d")
 	weir(t, ctx, d, "cluster", "defaults", "--keep-weekly", "2")
-	wants(t, weir(t, ctx, d, "cluster", "defaults", "--keep-journal", "2d"), "1 last, 2 weekly, a journal of 2 days")
+	wants(t, weir(t, ctx, d, "cluster", "defaults", "--keep-journal", "2d"), "9 daily, 2 weekly, a journal of 2 days")
 
 	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
 	weir(t, ctx, d, "snapshot", "create", "v@earlier")

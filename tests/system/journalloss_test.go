@@ -30,8 +30,9 @@ func TestShortenedJournalIsReported(t *testing.T) {
 	}
 
 	awaitRetention(t, ctx, d, "v")
-	wants(t, weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "2", "--dry-run"), "would remove the journal between")
-	wants(t, weir(t, ctx, d, "snapshot", "delete", "v@base"), "also removed the journal between")
+	wants(t, weir(t, ctx, d, "snapshot", "retention", "v", "--keep-journal", "0", "--dry-run"), "would remove the journal between")
+	wants(t, declined(t, ctx, d, 2, "snapshot", "delete", "v@base"), "would remove the journal between", "add --yes")
+	wants(t, weir(t, ctx, d, "snapshot", "delete", "v@base", "--yes"), "also removed the journal between")
 	testenv.Until(t, "the event is logged", func() bool { return strings.Contains(logOf(t, d), "journal.shortened") })
 
 	restart()

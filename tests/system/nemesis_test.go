@@ -173,7 +173,8 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 	}
 
 	n.start(t, ctx)
-	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points expire while a node catches up
+	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20", // so that points expire while a node catches up
+		"--keep-journal", "0", "--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	disks := n.addDisks(t, ctx)
 
 	for round, f := range faults {

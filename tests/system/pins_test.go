@@ -56,7 +56,7 @@ func TestPinsOfLostClones(t *testing.T) {
 		t.Errorf("pins %+v", left)
 	}
 
-	weir(t, ctx, d, "snapshot", "delete", "v@one")
+	weir(t, ctx, d, "snapshot", "delete", "v@one", "--yes")
 }
 
 func pinsOf(t *testing.T, ctx context.Context, d *harness.Daemon) []api.Pin {

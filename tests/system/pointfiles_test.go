@@ -80,7 +80,7 @@ func TestPointFiles(t *testing.T) {
 
 	weir(t, ctx, d, "snapshot", "get", "v@before", "/home", "--tar", "--out", archive)
 	run(t, ctx, "tar", "--compare", "-f", archive, "-C", dir)
-	weir(t, ctx, d, "snapshot", "delete", "v@before") // no pin is left
+	weir(t, ctx, d, "snapshot", "delete", "v@before", "--yes") // no pin is left
 }
 
 // writeAll writes data that is too large for one request.

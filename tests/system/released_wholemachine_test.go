@@ -52,7 +52,7 @@ func TestReleasedWholeMachine(t *testing.T) {
 	waitDisks(t, ctx, gateway, "web")
 	checkHash(t, s.dir+"/standby/web.raw", "85d4e74599f75600")
 	weir(t, ctx, gateway, "verify", "web")
-	wants(t, declined(t, ctx, gateway, 5, "snapshot", "retention", "web", "--keep-last", "1"), "30-day")
+	wants(t, declined(t, ctx, gateway, 5, "snapshot", "retention", "web", "--keep-daily", "1"), "30-day")
 
 	weir(t, ctx, gateway, "restore", "app", "--at", "round1", "--yes", "--no-undo")
 	for image, point := range map[string]string{"app-a.qcow2": "app-vda@round1", "app-b.qcow2": "app-vdb@round1"} {

@@ -48,7 +48,7 @@ func TestSnapshotIsServed(t *testing.T) {
 		t.Error("a point takes writes over iSCSI")
 	}
 
-	weir(t, ctx, d, "snapshot", "delete", "v@before")
+	weir(t, ctx, d, "snapshot", "delete", "v@before", "--yes")
 
 	testenv.Eventually(t, "the deleted point is no export any more", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v@before")

@@ -248,7 +248,8 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 		out.Note = api.Step(fmt.Sprintf("only the newest %d points are kept; a week of them may take %s more",
 			g.GetKeepLast(), humanize.IBytes(2*g.GetHeldBytes())), command+" --default")
 	case k.GetAdopted() && time.Since(out.Oldest) < 7*24*time.Hour:
-		out.Note = api.Step("since the upgrade a week of points is kept; to go back", fmt.Sprintf("%s --keep-last %d", command, raftstore.DefaultKeepLast))
+		out.Note = api.Step("since the upgrade a week of points is kept; to go back",
+			fmt.Sprintf("%s --keep-last %d --keep-minutely 0 --keep-hourly 0 --keep-daily 0", command, raftstore.DefaultKeepLast))
 	}
 
 	return out

@@ -67,14 +67,23 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 
 	q := &rpc.SetDefaultsRequest{DryRun: in.DryRun}
 	if in.Retention != nil {
+		before := out.Retention
 		if out.Retention, err = completeRule(*in.Retention); err != nil {
 			return out, err
 		}
 		q.Rule = describe.RetentionRule(out.Retention)
+
+		if out.Retention.JournalSeconds < before.JournalSeconds {
+			if out.JournalRemoved, err = s.journalsRemovedByDefault(ctx, out.Retention, in.DryRun); err != nil {
+				return out, err
+			}
+		}
 	}
 
-	if in.StandbyDirectory != nil {
-		if q.Standby, err = s.standbyDefault(ctx, rpc.NewProviderClient(client), *in.StandbyDirectory, in.StandbyNode); err != nil {
+	if in.StandbyDirectory != nil || in.StandbyNode != "" {
+		directory := *cmp.Or(in.StandbyDirectory, &out.StandbyDirectory)
+		node := cmp.Or(in.StandbyNode, out.StandbyNode)
+		if q.Standby, err = s.standbyDefault(ctx, rpc.NewProviderClient(client), directory, node); err != nil {
 			return out, api.At("standby_directory", err)
 		}
 		out.StandbyDirectory, out.StandbyNode = q.Standby.Directory, q.Standby.Node
@@ -88,6 +97,39 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 	}
 
 	return out, apierr.FromCluster(err)
+}
+
+// journalsRemovedByDefault adds up what a default rule removes from the journals of the groups that
+// follow it.
+func (s *Policies) journalsRemovedByDefault(ctx context.Context, rule api.Retention,
+	dryRun bool) (sum api.JournalPart, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout/2) // the change itself needs the other half
+	defer cancel()
+
+	st, _, _ := s.cluster.Latest()
+	for _, g := range st.GetGroups() {
+		if !g.GetKept().GetDefaultRule() {
+			continue
+		}
+
+		part, err := s.journalRemovedBy(ctx, g.GetGroup(), rule, dryRun)
+		if err != nil {
+			return sum, err
+		}
+		if part.IsZero() {
+			continue
+		}
+
+		if sum.IsZero() || part.From.Before(sum.From) {
+			sum.From = part.From
+		}
+		if part.Until.After(sum.Until) {
+			sum.Until = part.Until
+		}
+		sum.Bytes += part.Bytes
+	}
+
+	return sum, nil
 }
 
 // standbyDefault asks the node whether it accepts standby disks in a directory.

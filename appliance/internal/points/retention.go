@@ -62,9 +62,9 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 			return plan, err
 		}
 
-		plan.JournalRemoved = s.journalRemovedBy(ctx, id, plan.Retention)
-		if in.DryRun {
-			return plan, nil
+		plan.JournalRemoved, err = s.journalRemovedBy(ctx, id.UUID[:], plan.Retention, in.DryRun)
+		if err != nil || in.DryRun {
+			return plan, err
 		}
 
 		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{
@@ -82,14 +82,16 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 }
 
 // journalRemovedBy returns the part of a group's journal that a rule does not keep. A rule that
-// would relieve a busy provider must not depend on the answer, so an error is only logged.
-func (s *Policies) journalRemovedBy(ctx context.Context, id ident.GroupID, rule api.Retention) api.JournalPart {
-	request := &rpc.TrimJournalRequest{Group: id.UUID[:], DryRun: true, KeepSeconds: &rule.JournalSeconds}
+// would relieve a busy provider must not depend on the answer, so only a dry run fails without one.
+func (s *Policies) journalRemovedBy(ctx context.Context, group []byte, rule api.Retention,
+	dryRun bool) (api.JournalPart, error) {
+	request := &rpc.TrimJournalRequest{Group: group, DryRun: true, KeepSeconds: &rule.JournalSeconds}
 	reply, err := rpc.NewJournalClient(s.cluster.Conn).TrimJournal(ctx, request)
-	if err != nil {
+	if err != nil && !dryRun {
 		s.proc.Log.Warn("the part of the journal that a retention rule removes is not known", "err", err)
+		return api.JournalPart{}, nil
 	}
-	return journalPart(reply)
+	return journalPart(reply), apierr.FromCluster(err)
 }
 
 // requestedRule returns the rule of a request, and whether it follows the default. Until an

@@ -130,6 +130,11 @@ func (s *Service) Protection(name string) (api.Protection, error) {
 
 // StartProtection implements admin.Protections.
 func (s *Service) StartProtection(ctx context.Context, name string, in api.ProtectionStart) (api.Protection, error) {
+	if now, err := s.Protection(name); err == nil && !now.Ended() {
+		in.Every = cmp.Or(in.Every, now.Every)
+		in.Source = cmp.Or(in.Source, now.Source)
+	}
+
 	in.Every, in.Source = cmp.Or(in.Every, everyDefault.Seconds()), clean(in.Source)
 	if err := cmp.Or(s.groups.Up(), checkStart(name, in)); err != nil {
 		return api.Protection{}, err

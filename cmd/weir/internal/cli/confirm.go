@@ -8,6 +8,10 @@ import (
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
 // Confirmed asks a question at a terminal. Without a terminal it reports true, because scripts
@@ -30,6 +34,40 @@ func Confirmed(c *cobra.Command, question string) bool {
 	case <-c.Context().Done():
 		return false
 	}
+}
+
+// HasYes reports whether the command line has --yes.
+func HasYes(c *cobra.Command) bool {
+	yes, _ := c.Flags().GetBool("yes")
+	return yes
+}
+
+// ConfirmDeletion shows what a command would delete, and returns an error unless the user agrees.
+// Without a terminal, only --yes agrees.
+func ConfirmDeletion(c *cobra.Command, question string, show func(*output.Printer)) error {
+	if HasYes(c) {
+		return nil
+	}
+
+	var preview strings.Builder
+	if err := output.Text(&preview, show); err != nil {
+		return err
+	}
+
+	const advice = "to confirm the deletion, add --yes"
+	refusal := fmt.Errorf("%w: nothing was changed", exit.ErrUsage)
+	if asJSON, _ := c.Flags().GetBool("json"); asJSON { // the standard error then has only the problem
+		return api.Advise(fmt.Errorf("%w:\n%s", refusal, strings.TrimSpace(preview.String())), advice)
+	}
+
+	fmt.Fprint(c.ErrOrStderr(), preview.String())
+	if !AtTerminal(c) {
+		return api.Advise(refusal, advice)
+	}
+	if !Confirmed(c, question) {
+		return refusal
+	}
+	return nil
 }
 
 // AtTerminal reports whether a user can see and answer a question.

@@ -11,43 +11,71 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// AddKeepFlags adds the flags of a retention rule.
-func AddKeepFlags(c *cobra.Command, k *api.Retention) {
-	f := c.Flags()
-	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` recovery points")
-	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep one recovery point for each of the last `N` minutes that have any")
-	f.Uint32Var(&k.Hourly, "keep-hourly", 0, "keep one recovery point for each of the last `N` hours that have any")
-	f.Uint32Var(&k.Daily, "keep-daily", 0, "keep one recovery point for each of the last `N` days that have any")
-	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "keep one recovery point for each of the last `N` weeks that have any")
-	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "keep one recovery point for each of the last `N` months that have any")
-	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "keep one recovery point for each of the last `N` years that have any")
-	f.Duration("keep-journal", 0, "keep a journal for this `DURATION`, such as 24h or 7d, so that any second in it is a recovery point; at most 30d")
+// KeepHelp explains the flags of AddKeepFlags.
+const KeepHelp = "Each --keep flag changes only its own part of the rule, and 0 removes that part. With --keep-last 0 and no other count, every\n" +
+	"recovery point is kept. If the new rule deletes points or a part of the journal, the command shows them, and asks or needs --yes."
+
+// keepCount is a flag for one count of a retention rule.
+type keepCount struct {
+	flag, unit string
+	value      *uint32
 }
 
-// HasKeepFlag reports whether the command line has one of the flags of AddKeepFlags.
-func HasKeepFlag(c *cobra.Command) bool { return hasCountFlag(c) || c.Flags().Changed("keep-journal") }
+func keepCounts(rule *api.Retention) []keepCount {
+	return []keepCount{
+		{"keep-last", "", &rule.Last},
+		{"keep-minutely", "minutes", &rule.Minutely},
+		{"keep-hourly", "hours", &rule.Hourly},
+		{"keep-daily", "days", &rule.Daily},
+		{"keep-weekly", "weeks", &rule.Weekly},
+		{"keep-monthly", "months", &rule.Monthly},
+		{"keep-yearly", "years", &rule.Yearly},
+	}
+}
 
-// KeepRule returns the rule that the flags of AddKeepFlags ask for. counts is the value that
-// AddKeepFlags was given. If --keep-journal is the only one of them, the counts of the present rule
-// stay.
-func KeepRule(c *cobra.Command, counts api.Retention, present func() (api.Retention, error)) (rule api.Retention, err error) {
-	journal, _ := c.Flags().GetDuration("keep-journal") // AddKeepFlags has defined it
-	if journal < 0 || journal > api.JournalMax {
-		return rule, fmt.Errorf("%w: --keep-journal must lie between 0 and 30d", exit.ErrUsage)
+// AddKeepFlags adds the flags of a retention rule, and --yes.
+func AddKeepFlags(c *cobra.Command) {
+	for _, count := range keepCounts(&api.Retention{}) {
+		help := "keep the newest `N` recovery points"
+		if count.unit != "" {
+			help = "keep one recovery point for each of the last `N` " + count.unit + " that have any"
+		}
+		c.Flags().Uint32(count.flag, 0, help)
 	}
 
-	rule = counts
-	if !hasCountFlag(c) {
-		if rule, err = present(); err != nil {
-			return rule, err
+	c.Flags().Duration("keep-journal", 0, "keep a journal for this `DURATION`, such as 24h or 7d, so that any second in it is a recovery point; at most 30d")
+	c.Flags().Bool("yes", false, "do not ask before deleting recovery points or a part of the journal")
+}
+
+// HasKeepFlag reports whether the command line has one of the --keep flags.
+func HasKeepFlag(c *cobra.Command) bool {
+	given := func(count keepCount) bool { return c.Flags().Changed(count.flag) }
+	return c.Flags().Changed("keep-journal") || slices.ContainsFunc(keepCounts(&api.Retention{}), given)
+}
+
+// KeepRule returns the present rule with the changes that the flags of AddKeepFlags ask for.
+func KeepRule(c *cobra.Command, present api.Retention) (api.Retention, error) {
+	flags := c.Flags() // AddKeepFlags has defined those that are read, so reading cannot fail
+	rule := present
+	hasCount := false
+	for _, count := range keepCounts(&rule) {
+		if flags.Changed(count.flag) {
+			*count.value, _ = flags.GetUint32(count.flag)
+			hasCount = hasCount || *count.value > 0
 		}
 	}
 
-	rule.JournalSeconds = uint32((journal + time.Second - 1) / time.Second)
-	return rule, nil
-}
+	if flags.Changed("keep-last") && !hasCount {
+		rule = api.Retention{JournalSeconds: present.JournalSeconds}
+	}
 
-func hasCountFlag(c *cobra.Command) bool {
-	return slices.ContainsFunc([]string{"last", "minutely", "hourly", "daily", "weekly", "monthly", "yearly"},
-		func(unit string) bool { return c.Flags().Changed("keep-" + unit) })
+	if flags.Changed("keep-journal") {
+		journal, _ := flags.GetDuration("keep-journal")
+		if journal < 0 || journal > api.JournalMax {
+			return rule, fmt.Errorf("%w: --keep-journal must lie between 0 and 30d", exit.ErrUsage)
+		}
+		rule.JournalSeconds = uint32((journal + time.Second - 1) / time.Second)
+	}
+
+	return rule, nil
 }

@@ -17,23 +17,23 @@ import (
 func clusterDefaults() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.DefaultsSet
-	var counts api.Retention
 	var directory string
 	c := cli.WithRemoteFlags(r, &cobra.Command{
 		Use:   "defaults",
 		Short: "Show or set the retention rule and the standby directory of all machines",
 		Args:  cobra.NoArgs,
 		Long: "The defaults apply to all present and future machines that have no setting of their own. Set them on a provider node.\n" +
-			"The --keep flags replace the whole rule, and the recovery points that it does not keep are deleted within seconds.\n" +
-			"Only --keep-journal, given alone, leaves the counts as they are.",
+			cli.KeepHelp,
 		Example:     "  weir cluster defaults\n  weir cluster defaults --keep-daily 7 --keep-weekly 4\n  weir cluster defaults --standby /srv/standby",
 		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Defaults, error) {
+			present, err := client.Do(c.Context(), d, calls.GetDefaults, calls.None{})
+			if err != nil {
+				return present, err
+			}
+
 			if cli.HasKeepFlag(c) {
-				rule, err := cli.KeepRule(c, counts, func() (api.Retention, error) {
-					present, err := client.Do(c.Context(), d, calls.GetDefaults, calls.None{})
-					return present.Retention, err
-				})
+				rule, err := cli.KeepRule(c, present.Retention)
 				if err != nil {
 					return api.Defaults{}, err
 				}
@@ -48,18 +48,36 @@ func clusterDefaults() *cobra.Command {
 			case c.Flags().Changed("standby") || in.StandbyNode != "":
 				return api.Defaults{}, fmt.Errorf("%w: give --standby with a directory, or with none", exit.ErrUsage)
 			case in.Retention == nil:
-				return client.Do(c.Context(), d, calls.GetDefaults, calls.None{})
+				return present, nil
 			}
 
+			if err := confirmDefaults(c, d, in, present.Retention); err != nil {
+				return api.Defaults{}, err
+			}
 			return client.Do(c.Context(), d, calls.SetDefaults, calls.With[api.DefaultsSet]{Body: in})
 		}, func(p *output.Printer, d api.Defaults) { showDefaults(p, d, in.DryRun) }),
 	})
 
-	cli.AddKeepFlags(c, &counts)
+	cli.AddKeepFlags(c)
 	c.Flags().StringVar(&directory, "standby", "", "the `DIR` for standby disks, or none; existing disks stay where they are")
-	c.Flags().StringVar(&in.StandbyNode, "node", "", "the `NODE` that has that directory (default: this one)")
-	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "only show how many recovery points would be deleted")
+	c.Flags().StringVar(&in.StandbyNode, "node", "", "the `NODE` that has that directory (default: unchanged, at first this one)")
+	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "only show how many recovery points and which part of the journals would be deleted")
 	return c
+}
+
+// confirmDefaults asks before a default rule is set that deletes what the present rule keeps.
+func confirmDefaults(c *cobra.Command, d *client.Client, in api.DefaultsSet, present api.Retention) error {
+	if in.DryRun || cli.HasYes(c) || in.Retention == nil || !in.Retention.KeepsLessThan(present) {
+		return nil
+	}
+
+	in.DryRun = true
+	preview, err := client.Do(c.Context(), d, calls.SetDefaults, calls.With[api.DefaultsSet]{Body: in})
+	if err != nil || (preview.Drops == 0 && preview.JournalRemoved.IsZero()) {
+		return err
+	}
+	return cli.ConfirmDeletion(c, "Set this rule? What it deletes cannot be brought back.",
+		func(p *output.Printer) { showDefaults(p, preview, true) })
 }
 
 func showDefaults(p *output.Printer, d api.Defaults, dryRun bool) {
@@ -78,5 +96,13 @@ func showDefaults(p *output.Printer, d api.Defaults, dryRun bool) {
 		p.Line("Nothing was changed. Recovery points that would be deleted: %d", d.Drops)
 	} else if d.Drops > 0 {
 		p.Line("Recovery points to be deleted: %d", d.Drops)
+	}
+
+	switch {
+	case d.JournalRemoved.IsZero():
+	case dryRun:
+		p.Line("This would remove %s.", d.JournalRemoved.Text())
+	default:
+		p.Line("This removes %s.", d.JournalRemoved.Text())
 	}
 }

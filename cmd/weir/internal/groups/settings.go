@@ -172,19 +172,33 @@ func groupLimit(r *cli.Remote) *cobra.Command {
 		Example:     "  weir group limit \"08:00-18:00 mon-fri 20Mbit; else unlimited\" shop",
 		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+			g, err := readGroup(c, d, args[min(1, len(args)):])
+			if err != nil || (len(args) == 0 && !c.Flags().Changed("zone")) {
+				return g, err
+			}
+
+			limit := g.Limit.Setting()
 			if len(args) > 0 {
-				return changeGroup(c, d, args[1:], api.GroupChange{Limit: &api.LimitChange{Schedule: args[0], Zone: zone}})
+				limit.Schedule = args[0]
 			}
-			group, err := lookup.Group(c, d, nil)
-			if err != nil {
-				return api.Group{}, err
+			if c.Flags().Changed("zone") {
+				limit.Zone = zone
 			}
-			return client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
+			return changeGroup(c, d, args[min(1, len(args)):], api.GroupChange{Limit: &limit})
 		}, showLimit),
 	}
 
-	c.Flags().StringVar(&zone, "zone", "", "time zone, such as Europe/Vienna (default: the gateway's)")
+	c.Flags().StringVar(&zone, "zone", "", "time zone, such as Europe/Vienna; \"\" for the gateway's (default: unchanged)")
 	return c
+}
+
+// readGroup returns the group that a command line names, with its present settings.
+func readGroup(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+	group, err := lookup.Group(c, d, args)
+	if err != nil {
+		return api.Group{}, err
+	}
+	return client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
 }
 
 func showLimit(p *output.Printer, g api.Group) {
@@ -212,11 +226,20 @@ func groupMode(r *cli.Remote) *cobra.Command {
 			if err != nil {
 				return api.GroupMode{}, err
 			}
-			return d.SetGroupMode(c.Context(), group, api.GroupMode{Mode: args[0], DegradeAfter: after.Seconds()})
+
+			mode := api.GroupMode{Mode: args[0], DegradeAfter: after.Seconds()}
+			if mode.Mode == api.ModeSync && !c.Flags().Changed("degrade-after") {
+				g, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
+				if err != nil {
+					return api.GroupMode{}, err
+				}
+				mode.DegradeAfter = g.Mode.DegradeAfter
+			}
+			return d.SetGroupMode(c.Context(), group, mode)
 		}, render.Mode),
 	}
 
-	c.Flags().DurationVar(&after, "degrade-after", 0, "continue without the provider after this time (default: wait as long as it takes)")
+	c.Flags().DurationVar(&after, "degrade-after", 0, "continue without the provider after this time; 0 waits as long as it takes (default: unchanged, at first 0)")
 	return c
 }
 

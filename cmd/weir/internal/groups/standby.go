@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,15 +23,24 @@ func groupStandby(r *cli.Remote) *cobra.Command {
 			"  auto      required if the group has had a standby disk, or any group of the gateway has one (the default)\n" +
 			"  required  always required\n" +
 			"  none      recovery points are enough; after a cutover, the group needs no protection from Weir\n\n" +
-			"Each call replaces the list of exceptions. A failover continues without the excepted volumes.",
+			"The exceptions stay until --except names others. A failover continues without the excepted volumes.",
 		Example:     "  weir group standby none scratch\n  weir group standby required shop --except swap",
 		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+			if !c.Flags().Changed("except") {
+				g, err := readGroup(c, d, args[1:])
+				if err != nil {
+					return g, err
+				}
+				except = g.Standby.Except
+			}
+
+			except = slices.DeleteFunc(except, func(volume string) bool { return volume == "" })
 			return changeGroup(c, d, args[1:], api.GroupChange{Standby: &api.StandbyPolicy{Mode: args[0], Except: except}})
 		}, showStandby),
 	}
 
-	c.Flags().StringArrayVar(&except, "except", nil, "`VOLUME` needs no standby disk; may be repeated")
+	c.Flags().StringArrayVar(&except, "except", nil, "`VOLUME` needs no standby disk; may be repeated; \"\" for no exception")
 	return c
 }
 

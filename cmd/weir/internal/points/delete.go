@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -21,9 +22,9 @@ func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {
 		Use:   "delete VOLUME@POINT",
 		Short: "Delete a recovery point, by name or number",
 		Args:  cobra.ExactArgs(1),
-		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. The command names the others, and at a\n" +
-			"terminal it asks first. It refuses a point that does not contain VOLUME.\n\n" +
-			"If a part of the journal begins at the point, that part is removed too. The command says so, and at a terminal it asks first.",
+		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. If a part of the journal begins at the point,\n" +
+			"that part is removed too. In both cases, the command shows what else it would delete, and asks or needs --yes.\n" +
+			"It refuses a point that does not contain VOLUME.",
 		Example:     "  weir snapshot delete web@noon",
 		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -64,18 +65,18 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 	}
 
 	list := api.ShortList(others, 20)
-	question := fmt.Sprintf("Delete point %s?", at.Label())
-	if len(others) > 0 {
-		question = fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)
-	}
-	if !journal.IsZero() {
-		question = "This also removes " + journal.Text() + ". " + question
+	if len(others) > 0 || !journal.IsZero() {
+		err := cli.ConfirmDeletion(c, fmt.Sprintf("Delete point %s?", at.Label()), func(p *output.Printer) {
+			if len(others) > 0 {
+				p.Line("point %s also contains %s, and would be deleted for all volumes", at.Label(), list)
+			}
+			showJournalRemoved(p, journal, true)
+		})
+		if err != nil {
+			return err
+		}
 	}
 
-	removesMore := len(others) > 0 || !journal.IsZero()
-	if removesMore && !yes && !cli.Confirmed(c, question) {
-		return fmt.Errorf("%w: the point was not deleted", api.ErrConflict)
-	}
 	if err := d.DeleteSnapshot(c.Context(), at.Group, at.Point); err != nil {
 		return err
 	}

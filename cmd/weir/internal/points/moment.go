@@ -106,6 +106,10 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 				}
 			}
 
+			if err := confirmJournalRemoval(c, m, journals); err != nil {
+				return err
+			}
+
 			moment := calls.OfPoint{Group: momentGroups(c)[0], Point: args[0]}
 			if _, err := client.Do(c.Context(), d, calls.DeleteMoment, moment); err != nil {
 				return err
@@ -117,6 +121,21 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 			return nil
 		})
 	}
+}
+
+// confirmJournalRemoval asks before the points of a moment are deleted with parts of their journals.
+func confirmJournalRemoval(c *cobra.Command, m api.Moment, journals []api.JournalPart) error {
+	if !slices.ContainsFunc(journals, func(part api.JournalPart) bool { return !part.IsZero() }) {
+		return nil
+	}
+
+	return cli.ConfirmDeletion(c, "Delete the snapshot?", func(p *output.Printer) {
+		for i, part := range journals {
+			if !part.IsZero() {
+				p.Line("in group %s, this would also remove %s", m.Points[i].Group, part.Text())
+			}
+		}
+	})
 }
 
 // serveMoment clones each point of a moment. If one clone fails, none remains.

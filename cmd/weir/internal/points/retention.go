@@ -1,6 +1,7 @@
 package points
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -21,9 +22,7 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 		Use:   "retention [VOLUME]",
 		Short: "Show the retention rule of a volume's group, or set it",
 		Args:  cobra.MaximumNArgs(1),
-		Long: "Without a --keep flag, the command shows the rule. With one, it replaces the whole rule, and the other counts become 0.\n" +
-			"If all are 0, every recovery point is kept. Only --keep-journal, given alone, leaves the counts as they are.\n" +
-			"A new rule without --keep-journal deletes the journal, unless you set it at a gateway under a minimum retention.\n\n" +
+		Long: "Without a --keep flag, the command shows the rule.\n" + cli.KeepHelp + "\n\n" +
 			"A recovery point stays if any part of the rule keeps it. Snapshots, locked and served points, the newest point, and points\n" +
 			"that a standby disk holds always stay. Hours, days, weeks (from Monday), months and years are in UTC.\n\n" +
 			"The points that contain a deleted volume expire after the longest period of the rule, at the earliest a week after the deletion.",
@@ -37,32 +36,56 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 
 			lookup.WarnOfLockedNamesakes(c, d, append(args, group)[0], group)
 
-			switch set := cli.HasKeepFlag(c); {
-			case in.Default && set:
+			if in.Default && cli.HasKeepFlag(c) {
 				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", exit.ErrUsage)
-			case in.Default: // the daemon knows the rule
-			case !set:
-				return d.Retention(c.Context(), group)
-			default:
-				in.Retention, err = cli.KeepRule(c, in.Retention, func() (api.Retention, error) {
-					present, err := d.Retention(c.Context(), group)
-					return present.Retention, err
-				})
-				if err != nil {
-					return api.RetentionPlan{}, err
-				}
 			}
 
+			present, err := d.Retention(c.Context(), group)
+			changes := in.Default || cli.HasKeepFlag(c)
+			if err != nil || !changes {
+				return present, err
+			}
+
+			if in.Retention, err = cli.KeepRule(c, present.Retention); err != nil {
+				return api.RetentionPlan{}, err
+			}
+			if err := confirmRule(c, d, group, in, present.Retention); err != nil {
+				return api.RetentionPlan{}, err
+			}
 			return d.SetRetention(c.Context(), group, in)
 		}, func(p *output.Printer, plan api.RetentionPlan) { showRetention(p, plan, in.DryRun) }),
 	}
 
 	f := c.Flags()
 	f.String("group", "", cli.GroupHelp)
-	cli.AddKeepFlags(c, &in.Retention)
+	cli.AddKeepFlags(c)
 	f.BoolVar(&in.Default, "default", false, "follow the rule of weir cluster defaults")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points and which part of the journal the rule would delete")
 	return c
+}
+
+// confirmRule asks before a group gets a rule that deletes what the present rule keeps.
+func confirmRule(c *cobra.Command, d *client.Client, group string, in api.RetentionSet, present api.Retention) error {
+	mayDelete := in.Default || in.Retention.KeepsLessThan(present) // only the daemon knows the default
+	if in.DryRun || cli.HasYes(c) || !mayDelete {
+		return nil
+	}
+
+	in.DryRun = true
+	plan, err := d.SetRetention(c.Context(), group, in)
+	if errors.Is(err, api.ErrConflict) {
+		return nil // the cluster refuses the real attempt too, and alerts the standby site to it
+	}
+	if err != nil {
+		return err
+	}
+
+	deletes := len(plan.Drops)+plan.Unlisted > 0 || !plan.JournalRemoved.IsZero()
+	if !deletes || !plan.Retention.KeepsLessThan(present) {
+		return nil
+	}
+	return cli.ConfirmDeletion(c, "Set this rule? What it deletes cannot be brought back.",
+		func(p *output.Printer) { showRetention(p, plan, true) })
 }
 
 func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {

@@ -3,10 +3,12 @@ package points
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -65,9 +67,9 @@ func setScheduleCommand(r *cli.Remote) *cobra.Command {
 	var every time.Duration
 	c := &cobra.Command{
 		Use:   "set NAME",
-		Short: "Create or replace a schedule",
+		Short: "Create or change a schedule",
 		Args:  cobra.ExactArgs(1),
-		Long:  "The snapshots are called NAME-DATE-TIME, in UTC. The flags replace the whole schedule. Existing snapshots keep their expiry.",
+		Long:  "The snapshots are called NAME-DATE-TIME, in UTC. The settings that you leave out are kept. Existing snapshots keep their expiry.",
 		Example: "  weir snapshot schedule set nightly --at 02:00 --expire 14d --consistent\n  weir snapshot schedule set hourly --every 1h --expire 2d --group shop\n" +
 			"  weir snapshot schedule set weekly --on sun --at 03:00 --expire 90d",
 		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
@@ -79,7 +81,16 @@ func setScheduleCommand(r *cli.Remote) *cobra.Command {
 			if err != nil {
 				return api.Schedule{}, err
 			}
+
+			list, err := client.Do(c.Context(), d, calls.ListSchedules, calls.OfGroup{Group: group})
+			if err != nil {
+				return api.Schedule{}, err
+			}
+
 			in.EverySeconds, in.ExpireSeconds = int64(every/time.Second), expireSeconds(c)
+			if i := slices.IndexFunc(list.Items, func(s api.Schedule) bool { return s.Name == args[0] }); i >= 0 {
+				in = changedSchedule(c, list.Items[i].ScheduleSet, in)
+			}
 			return client.Do(c.Context(), d, calls.SetSchedule, calls.SetScheduleIn{OfSchedule: calls.OfSchedule{Group: group, Schedule: args[0]}, Body: in})
 		}, func(p *output.Printer, s api.Schedule) { showSchedules(p, []api.Schedule{s}) }),
 	}
@@ -88,11 +99,32 @@ func setScheduleCommand(r *cli.Remote) *cobra.Command {
 	f.String("group", "", scheduleGroupHelp)
 	f.DurationVar(&every, "every", 24*time.Hour, "the interval, which must divide a day")
 	f.StringVar(&in.At, "at", "", "the time of day of one of the snapshots, as `HH:MM` (default 00:00)")
-	f.StringSliceVar(&in.Days, "on", nil, "only on these `WEEKDAYS`, such as mon,thu")
+	f.StringSliceVar(&in.Days, "on", nil, "only on these `WEEKDAYS`, such as mon,thu; \"\" for all")
 	f.StringVar(&in.Zone, "zone", "", "the time `ZONE`, such as Europe/Vienna (default: the gateway's)")
 	f.BoolVar(&in.Consistent, "consistent", false, "run the freeze and thaw hooks around each snapshot")
-	addExpireFlag(c, "delete each snapshot after this time, such as 14d (required)")
+	addExpireFlag(c, "delete each snapshot after this time, such as 14d (required for a new schedule)")
 	return c
+}
+
+// changedSchedule returns s with those values of flags that the command line gives.
+func changedSchedule(c *cobra.Command, s, flags api.ScheduleSet) api.ScheduleSet {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		switch f.Name {
+		case "every":
+			s.EverySeconds = flags.EverySeconds
+		case "at":
+			s.At = flags.At
+		case "on":
+			s.Days = flags.Days
+		case "zone":
+			s.Zone = flags.Zone
+		case "consistent":
+			s.Consistent = flags.Consistent
+		case "expire":
+			s.ExpireSeconds = flags.ExpireSeconds
+		}
+	})
+	return s
 }
 
 func listSchedules(c *cobra.Command, d *client.Client, args []string) (all []api.Schedule, err error) {

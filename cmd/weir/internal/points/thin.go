@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
-	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 	"github.com/weirstor/weir/target/shell"
@@ -35,8 +34,9 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 				if err != nil || (preview.Deleted == 0 && preview.JournalRemoved.IsZero()) {
 					return preview, err
 				}
-				if r.JSON || !confirmThinning(c, preview) {
-					return preview, api.Advise(fmt.Errorf("%w: nothing was deleted", exit.ErrUsage), "to delete the points without the question, add --yes")
+				show := func(p *output.Printer) { showThinned(p, preview, true) }
+				if err := cli.ConfirmDeletion(c, "Delete the other points? They cannot be brought back.", show); err != nil {
+					return preview, err
 				}
 			}
 			return d.ThinPoints(c.Context(), args[0], in)
@@ -48,11 +48,6 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points would stay")
 	f.BoolVar(&yes, "yes", false, "do not ask")
 	return c
-}
-
-func confirmThinning(c *cobra.Command, preview api.Thinned) bool {
-	err := output.Text(c.ErrOrStderr(), func(p *output.Printer) { showThinned(p, preview, true) })
-	return err == nil && cli.AtTerminal(c) && cli.Confirmed(c, "Delete the other points? They cannot be brought back.")
 }
 
 func showThinned(p *output.Printer, t api.Thinned, preview bool) {
