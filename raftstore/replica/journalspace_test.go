@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/journal"
 )
 
@@ -199,5 +201,42 @@ func TestUnrecordedPointsAreALoss(t *testing.T) {
 	j.open()
 	if got := loss(); got.Time == first.Time || got.Until != j.now.UnixNano() {
 		t.Errorf("after the shortage and a restart, the loss %+v has become %+v", first, got)
+	}
+}
+
+// An assembly fails before the node is short of space, and its temporary file does not count
+// against the journals.
+func TestAssemblyNeverCostsAJournal(t *testing.T) {
+	const reserve = 64 << 20
+	var free atomic.Uint64
+	free.Store(1 << 39)
+	j := newJournaled(t, &shrinkingDisk{FS: vfs.NewMem(), free: free.Load}, 75, func(o *Options) {
+		o.ReserveBytes = reserve
+	})
+	points := j.commits(5)
+	wanted := points[2]
+	j.awaitGone(wanted)
+
+	free.Store(2*reserve + 1<<20)
+	if _, err := j.tryAssemble(wanted); !errors.Is(err, storepack.ErrFull) {
+		t.Fatalf("just above the journals' limit, the assembly returns %v", err)
+	}
+
+	j.journal.CountScratch(reserve)
+	free.Store(reserve + 1<<20)
+	j.journal.FreeSpace(time.Now())
+	if causes := j.lossCauses(); len(causes) > 0 {
+		t.Fatalf("a temporary file has caused the losses %v", causes)
+	}
+
+	free.Store(1 << 39)
+	j.journal.CountScratch(-reserve)
+	j.assemble(wanted)
+
+	// The assembly has ended, so none of its space counts as free.
+	free.Store(2*reserve - 1)
+	j.journal.FreeSpace(time.Now())
+	if len(j.lossCauses()) == 0 {
+		t.Error("the journal has not given way")
 	}
 }

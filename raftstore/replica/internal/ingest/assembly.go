@@ -118,7 +118,7 @@ func (a *assembly) fromJournal(ctx context.Context) (out Assembled, err error) {
 		return out, nil
 	}
 
-	o, err := newOverlay(a.s, a.before)
+	o, err := newOverlay(a.s, a.journal, a.before)
 	if err != nil {
 		return out, err
 	}
@@ -177,7 +177,7 @@ func (a *assembly) insert(ctx context.Context, o *overlay, c *chain.Commit) erro
 	for _, v := range c.Volumes {
 		p.Volumes = append(p.Volumes, index.Volume{ID: v.Volume, Size: v.Size})
 	}
-	n := &inserter{s: a.s, g: a.g, overlay: o, commit: c, point: p}
+	n := &inserter{s: a.s, g: a.g, journal: a.journal, overlay: o, commit: c, point: p}
 	n.report = func(done, total int64) { a.report(Progress{Storing: true, Done: done, Total: total}) }
 	var before *index.Point
 	if a.before != nil {

@@ -264,7 +264,7 @@ func backfillFromPeer(ctx context.Context, a *assembly) error {
 		return store.ErrNoReplica
 	}
 
-	o, err := newOverlay(a.s, a.before)
+	o, err := newOverlay(a.s, a.journal, a.before)
 	if err != nil {
 		return err
 	}

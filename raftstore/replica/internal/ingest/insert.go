@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/journal"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 )
@@ -32,6 +33,7 @@ const (
 type inserter struct {
 	s       *store.Store
 	g       *group.Group
+	journal *journal.Journal
 	overlay *overlay
 	commit  *chain.Commit
 	point   *index.Point
@@ -69,6 +71,15 @@ func (n *inserter) run(ctx context.Context, before, next *index.Point) (err erro
 			return err
 		}
 		total += int64(volumes[i].slots.GetCardinality()) * index.SlotBytes
+	}
+
+	// The frames of an attempt that fails would keep their space until the next compaction.
+	var content int64
+	for _, v := range volumes {
+		content += int64(v.content.stored.GetCardinality()) * leaf.BlockSize
+	}
+	if err := n.journal.CheckAssemblySpace(content); err != nil {
+		return err
 	}
 
 	// Frames with wrong content would mislead a rebuild of the later points too, so nothing is
@@ -413,6 +424,9 @@ func (v *insertedVolume) noteZeroes(content *slotContent) error {
 // appendBatch appends the frames of the batch that is being filled, after the zeroes that make them
 // harmless to later points.
 func (v *insertedVolume) appendBatch() error {
+	if err := v.journal.CheckAssemblySpace(store.BatchBytes); err != nil {
+		return err
+	}
 	if err := v.storeZeroes(); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/journal"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
@@ -50,8 +51,8 @@ type overlayVolume struct {
 }
 
 // newOverlay returns an overlay without changes. base is nil for an empty group.
-func newOverlay(storage *store.Store, base *store.Point) (*overlay, error) {
-	scratch, err := newScratchFile(storage)
+func newOverlay(storage *store.Store, j *journal.Journal, base *store.Point) (*overlay, error) {
+	scratch, err := newScratchFile(storage, j)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func newOverlay(storage *store.Store, base *store.Point) (*overlay, error) {
 	return changes, nil
 }
 
-func (o *overlay) close() error { return o.scratch.file.Close() }
+func (o *overlay) close() error { return o.scratch.close() }
 
 // begin starts a commit.
 func (o *overlay) begin(commit *chain.Commit) error {

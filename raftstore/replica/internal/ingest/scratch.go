@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/crypto/xts"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/journal"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
@@ -23,15 +23,16 @@ const scratchCheckWrites = 1024
 // the store is encrypted, so is the file, with a key that is only in memory. It is not safe for
 // concurrent use.
 type scratchFile struct {
-	s      *store.Store
-	file   vfs.File
-	cipher *xts.Cipher // nil: not encrypted
-	sealed [leaf.BlockSize]byte
-	writes int64
+	journal *journal.Journal
+	file    vfs.File
+	cipher  *xts.Cipher // nil: not encrypted
+	sealed  [leaf.BlockSize]byte
+	writes  int64
+	used    roaring64.Bitmap // the positions that take space
 }
 
-func newScratchFile(s *store.Store) (*scratchFile, error) {
-	f := &scratchFile{s: s}
+func newScratchFile(s *store.Store, j *journal.Journal) (*scratchFile, error) {
+	f := &scratchFile{journal: j}
 	var err error
 	if s.Opt.Keys.Encrypting() {
 		key := make([]byte, 64)
@@ -56,14 +57,15 @@ func newScratchFile(s *store.Store) (*scratchFile, error) {
 }
 
 // write stores a whole block at a position, counted in blocks. It returns storepack.ErrFull before
-// it would take the space that new points need.
+// it would take the space that the journals or new points need.
 func (f *scratchFile) write(position int64, block []byte) error {
 	if f.writes%scratchCheckWrites == 0 {
-		usage, err := f.s.Opt.FS.GetDiskUsage(f.s.Path())
-		wanted := f.s.Opt.ReserveBytes + f.s.Opt.ReserveBytes/2
-		if err == nil && usage.TotalBytes > 0 && int64(usage.AvailBytes) < wanted {
-			return fmt.Errorf("%w: the assembly needs temporary space, but only %d bytes are free", storepack.ErrFull, usage.AvailBytes)
+		if err := f.journal.CheckAssemblySpace(scratchCheckWrites * leaf.BlockSize); err != nil {
+			return err
 		}
+	}
+	if f.used.CheckedAdd(uint64(position)) {
+		f.journal.CountScratch(leaf.BlockSize)
 	}
 
 	f.writes++
@@ -74,6 +76,12 @@ func (f *scratchFile) write(position int64, block []byte) error {
 
 	_, err := f.file.WriteAt(f.sealed[:], position*leaf.BlockSize)
 	return err
+}
+
+// close frees the file's space.
+func (f *scratchFile) close() error {
+	defer f.journal.CountScratch(-int64(f.used.GetCardinality()) * leaf.BlockSize)
+	return f.file.Close()
 }
 
 // read reads a whole block that write has stored.

@@ -48,6 +48,7 @@ type Journal struct {
 	wake   chan struct{} // has a buffer of one
 
 	damaged atomic.Int64 // points that were found damaged since the last Scrub
+	scratch atomic.Int64 // bytes of temporary files; see CountScratch
 
 	flushing sync.Mutex // keeps the tasks in order; taken before files
 	files    sync.Mutex // held while a file is changed; taken before mu

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -20,6 +21,10 @@ const (
 	freeDivisor  = 8
 	smallBytes   = 64 << 20
 )
+
+// assemblyMargin is how many bytes before the limit of the journals an assembly stops, because its
+// index entries take space too.
+const assemblyMargin = 8 << 20
 
 // reclaimTime is how long the space of a released base counts as free, because the store reclaims
 // it in the background.
@@ -87,6 +92,36 @@ func (j *Journal) shortenLargest(now time.Time) bool {
 	return true
 }
 
+// limits returns the free bytes below which the alert capacity fires, and below which all journals
+// give way, on a file system of the given size.
+func (j *Journal) limits(size int64) (alertBelow, shortBelow int64) {
+	reserve := j.s.Opt.ReserveBytes
+	alertBelow = max(size/alertDivisor, reserve+reserve/4)
+	return alertBelow, min(2*reserve, (reserve+alertBelow)/2)
+}
+
+// CountScratch adds bytes, which may be negative, to the size of the assemblies' temporary files.
+// That space counts as free, because a temporary need must not remove a journal for good.
+func (j *Journal) CountScratch(bytes int64) { j.scratch.Add(bytes) }
+
+// CheckAssemblySpace returns storepack.ErrFull if an assembly that writes so many more bytes would
+// take the space that the journals or new points need.
+func (j *Journal) CheckAssemblySpace(bytes int64) error {
+	usage, err := j.s.Opt.FS.GetDiskUsage(j.s.Path())
+	if err != nil || usage.TotalBytes == 0 {
+		return nil // the write itself fails if the disk is full
+	}
+
+	reserve := j.s.Opt.ReserveBytes
+	_, shortBelow := j.limits(int64(usage.TotalBytes))
+	needed := max(shortBelow+min(assemblyMargin, reserve/8), reserve+reserve/2) + bytes
+	if free := int64(usage.AvailBytes); free < needed {
+		return fmt.Errorf("%w: the assembly needs more space: only %d MiB are free, and the node keeps %d MiB for its journals and for new points",
+			storepack.ErrFull, free>>20, needed>>20)
+	}
+	return nil
+}
+
 // checkSpace reports whether the file system is close to its reserve, and whether it has had too
 // little free space since the alert capacity fired.
 func (j *Journal) checkSpace(now time.Time) (short, crowded bool) {
@@ -95,8 +130,9 @@ func (j *Journal) checkSpace(now time.Time) (short, crowded bool) {
 		return false, false
 	}
 
-	free, size, reserve := int64(usage.AvailBytes), int64(usage.TotalBytes), j.s.Opt.ReserveBytes
-	alertBelow := max(size/alertDivisor, reserve+reserve/4)
+	size := int64(usage.TotalBytes)
+	free := int64(usage.AvailBytes) + j.scratch.Load()
+	alertBelow, shortBelow := j.limits(size)
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -114,7 +150,7 @@ func (j *Journal) checkSpace(now time.Time) (short, crowded bool) {
 	alerted := !p.alertSince.IsZero() && now.Sub(p.alertSince) >= alertDelay
 	p.crowded = (p.crowded || alerted) && free+p.released < max(size/freeDivisor, alertBelow)
 
-	short = free < min(2*reserve, (reserve+alertBelow)/2)
+	short = free < shortBelow
 	if j.short && !short {
 		j.endSkippingLocked()
 	}
