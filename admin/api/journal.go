@@ -47,18 +47,26 @@ type Coverage struct {
 	From  time.Time `json:"from,omitzero" doc:"the point has all changes before this time; absent if it is complete"`
 	Next  time.Time `json:"next,omitzero" doc:"the time of the first point after the requested time; absent: there is none yet"`
 
-	Clock *ClockAhead `json:"gateway_clock,omitempty" doc:"present if the gateway's clock is ahead of the cluster's; the point may then have later changes"`
+	Clock *ClockAhead `json:"gateway_clock,omitempty" doc:"present if the gateway's clock was ahead of the cluster's; the point is not after the requested time by either"`
 }
 
-// ClockAhead says that a gateway's clock was ahead of the cluster's at a point, or is ahead now.
-// Weir cannot know which clock is right.
+// ClockAhead says that a gateway's clock was ahead of the cluster's around the requested time.
+// Weir cannot know which clock is right, so the time has selected a point that is early enough by both.
 type ClockAhead struct {
-	Seconds int64     `json:"ahead_seconds" doc:"at the point, or else at present"`
+	Seconds int64     `json:"ahead_seconds" doc:"at a later point that the time has not selected for this reason, or else at the selected one"`
 	Point   time.Time `json:"point" doc:"the time of the selected point by the gateway's clock"`
 }
 
+// Selector returns the earliest time that selects the same point.
+func (c *Coverage) Selector() time.Time {
+	if c.Clock != nil {
+		return c.Clock.Point
+	}
+	return c.Point
+}
+
 // OfFormerGroup returns what remains of c, which may be nil, for a volume that has left the group.
-// That group does not know the volume's later writes, so only a warning about the clocks counts.
+// That group does not know the volume's later writes, so only the note about the clocks counts.
 func (c *Coverage) OfFormerGroup() *Coverage {
 	if c == nil || c.Clock == nil {
 		return nil

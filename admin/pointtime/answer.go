@@ -24,27 +24,17 @@ func Answer(point, asked time.Time, c *api.Coverage) string {
 		return distance(point, asked)
 	}
 
-	text := distance(point, asked) + missing(c, asked)
-	if warning := ClockWarning(c); warning != "" {
-		text += "; " + warning
-	}
-	return text
+	return distance(point, asked) + missing(c, asked) + clockNote(c)
 }
 
-// ClockWarning gives the time of the selected point by both clocks if the gateway's is ahead of the
-// cluster's. Otherwise, or if c is nil, it returns "".
-func ClockWarning(c *api.Coverage) string {
-	if c == nil || c.Clock == nil {
+// clockNote explains a point that is earlier than the cluster's clock alone would require. The
+// result is empty, or begins with a semicolon.
+func clockNote(c *api.Coverage) string {
+	if c.Clock == nil {
 		return ""
 	}
-
-	text := fmt.Sprintf("warning: the gateway's clock is or was %s ahead of the cluster's: "+
-		"the point of %s by the cluster's clock is from %s by the gateway's",
-		time.Duration(c.Clock.Seconds)*time.Second, Zoned(c.Point), Zoned(c.Clock.Point))
-	if c.Clock.Point.After(c.Asked) {
-		text += "; if you meant a time by the gateway's clock, the point is too late, so choose an earlier time"
-	}
-	return text
+	return fmt.Sprintf("; the gateway's clock was %s ahead of the cluster's, so the point was chosen to be early enough by both: "+
+		"it is from %s by the gateway's clock", time.Duration(c.Clock.Seconds)*time.Second, Zoned(c.Clock.Point))
 }
 
 // missing says which changes the selected point lacks. The result begins with a semicolon.

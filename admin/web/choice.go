@@ -47,7 +47,15 @@ func (c pointChoice) Title() string {
 // changes.
 func (c pointChoice) Answer() string { return pointtime.Answer(c.At, c.Asked, c.Coverage) }
 
-func (c pointChoice) query() url.Values { return pointQuery(c.Label(), c.At) }
+// Selector returns the time with which links and forms select the point.
+func (c pointChoice) Selector() time.Time {
+	if c.Coverage == nil {
+		return c.At
+	}
+	return c.Coverage.Selector()
+}
+
+func (c pointChoice) query() url.Values { return pointQuery(c.Label(), c.Selector()) }
 
 // pointQuery returns the parameters that select a point. Either argument may be empty.
 func pointQuery(label string, at time.Time) url.Values {
@@ -98,7 +106,7 @@ func (v *visit) choosePoint(ctx context.Context, group string) (pointChoice, err
 	switch {
 	case label == "":
 		choice.Asked = asked
-	case replaced || !choice.At.Equal(asked):
+	case replaced || !choice.Selector().Equal(asked):
 		return pointChoice{}, api.Advise(fmt.Errorf("%w: the recovery point of %s is no longer available", api.ErrNotFound, momentText(asked)),
 			"enter another time; the last point before it is from %s", momentText(choice.At))
 	}

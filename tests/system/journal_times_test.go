@@ -50,14 +50,14 @@ func (m *timesModel) setClock(name string, off time.Duration) {
 	time.Sleep(300 * time.Millisecond) // tells cannot see a small difference
 }
 
-// skew writes while a clock is wrong. The points of a node that is ahead are from the future, so
+// skew writes while a clock is wrong. By a clock that is ahead, the points are from the future, so
 // nothing is owed for their seconds.
 func (m *timesModel) skew(name string, off time.Duration) {
 	m.t.Logf("from second %d on, the clock of %s is off by %v", len(m.seconds), name, off)
 	m.setClock(name, off)
 	for range 2 {
 		m.step(true)
-		m.owed[len(m.seconds)-1] = name == gatewayClock || off < 0
+		m.owed[len(m.seconds)-1] = off < 0
 	}
 	m.setClock(name, 0)
 	m.step(true)

@@ -100,7 +100,8 @@
     const cancel = form.appendChild(cancelButton(() => cancelJob(job.id)));
     const found = await follow(job, progressOf(form)).finally(() => cancel.remove());
     const label = `${found.point.end}~${found.point.digest.slice(0, 16)}`;
-    const same = field.value.includes("~") ? field.value === label : Date.parse(found.time) === Date.parse(time);
+    const selector = found.coverage?.gateway_clock?.point ?? found.time;
+    const same = field.value.includes("~") ? field.value === label : Date.parse(selector) === Date.parse(time);
     if (!same) throw new Error("This recovery point is no longer available, and nothing was changed. Choose another time.");
     field.value = label;
   }

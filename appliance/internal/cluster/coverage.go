@@ -23,8 +23,8 @@ type datedPoint interface {
 }
 
 // coverage says whether the selected point has all changes up to the requested time. It is complete
-// only if the first write after the point is known to have come later, and the gateway's clock is
-// not known to be ahead.
+// only if the first write after the point is known to have come later. If the gateway's clock was
+// ahead, the answer depends on which clock is right, and is therefore unknown.
 func (s pointSelector) coverage(found findings, selected datedPoint) *api.Coverage {
 	sequel := found.reply.GetSequel()
 	if sequel.GetNumber() != selected.GetNumber() {
@@ -39,7 +39,7 @@ func (s pointSelector) coverage(found findings, selected datedPoint) *api.Covera
 		Point: time.Unix(0, selected.GetTime()),
 		State: api.CoverageUnknown,
 		Next:  found.next(),
-		Clock: s.clockAhead(selected),
+		Clock: clockAhead(selected, found.skipped),
 	}
 
 	asked, unchangedUntil := s.q.Time.UnixNano(), sequel.GetUnchangedUntil()
@@ -52,26 +52,32 @@ func (s pointSelector) coverage(found findings, selected datedPoint) *api.Covera
 	if unchangedUntil != 0 && unchangedUntil <= asked {
 		c.From = time.Unix(0, unchangedUntil)
 	}
-	if by := sequel.GetChangedBy(); by != 0 && by <= asked {
+	if by := sequel.GetChangedBy(); by != 0 && by <= asked && c.Clock == nil {
 		c.State = api.CoverageMissing
 	}
 	return c
 }
 
+// aheadAt returns how far the gateway's clock was ahead of the cluster's at a point, or 0 if that is
+// within the tolerance.
+func aheadAt(p datedPoint) time.Duration {
+	ahead := time.Unix(0, p.GetGatewayTime()).Sub(time.Unix(0, p.GetTime()))
+	if ahead <= rpc.ClockTolerance {
+		return 0
+	}
+	return ahead
+}
+
 // clockAhead returns nil unless the gateway's clock was ahead of the cluster's at the selected
-// point, or is ahead now. The gateway's time only serves the warning, and never selects a point.
-func (s pointSelector) clockAhead(selected datedPoint) *api.ClockAhead {
-	at := time.Unix(0, selected.GetTime())
-	byGateway := at.Add(s.gatewayAhead) // the best estimate if the leader is too old to know
-	if sealed := selected.GetGatewayTime(); sealed != 0 {
-		byGateway = time.Unix(0, sealed)
+// point, or has ruled a later one out. skipped is that later point, or nil.
+func clockAhead(selected, skipped datedPoint) *api.ClockAhead {
+	ahead := aheadAt(selected)
+	byGateway := time.Unix(0, selected.GetTime()).Add(ahead)
+	if skipped != nil {
+		ahead = aheadAt(skipped)
 	}
 
-	ahead := byGateway.Sub(at)
-	if ahead <= rpc.ClockTolerance {
-		ahead = s.gatewayAhead
-	}
-	if ahead <= 0 {
+	if ahead == 0 {
 		return nil
 	}
 	return &api.ClockAhead{Seconds: int64(ahead.Round(time.Second) / time.Second), Point: byGateway}

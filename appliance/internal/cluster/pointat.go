@@ -15,13 +15,18 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// TimeQuery asks for the newest point of a group that is not after a time.
+// TimeQuery asks for the newest point of a group that is not after a time, neither by the cluster's
+// clock nor by that of its gateway. Weir cannot know which of the two is right, and this way a wrong
+// one can only select an earlier point.
 type TimeQuery struct {
 	Time    time.Time
 	Preview bool               // assemble nothing
 	Report  func(api.Progress) // receives the progress of an assembly; may be nil
 	Source  Source             // nil unless this process replicates the group
 	Search  []byte             // if set, an assembled point is needed only until EndSearch with this ID
+
+	// ClusterClock ignores the gateway's clock. It is for a Time that was derived from other points.
+	ClusterClock bool
 }
 
 // Selected is the answer to a TimeQuery.
@@ -29,6 +34,8 @@ type Selected struct {
 	// Point is the selected point. If a preview has a usable Journal, Point is only the nearest
 	// stored one, and may be after the time.
 	Point *rpc.PointInfo
+	// TooLate is set if Point is after the time.
+	TooLate bool
 	// Journal is a newer point that was not assembled, because the query is a preview or the point
 	// is unusable. It is nil otherwise.
 	Journal *api.JournalPoint
@@ -76,8 +83,9 @@ type pointSelector struct {
 }
 
 func (s pointSelector) run(ctx context.Context) (Selected, error) {
-	// Both clocks must agree, because points can be later than a leader's clock that was set back.
-	if second := s.q.Time.Truncate(time.Second); second.After(s.clusterNow) && second.After(s.now()) {
+	// All clocks must agree, because points can be later than a leader's clock that was set back.
+	second := s.q.Time.Truncate(time.Second)
+	if second.After(s.clusterNow.Add(max(s.gatewayAhead, 0))) && second.After(s.now()) {
 		return Selected{}, api.Advise(
 			fmt.Errorf("%w: %s is in the future: it is now %s", api.ErrInvalid, s.text(s.q.Time), s.text(s.clusterNow)),
 			`for another day, add the day: "yesterday 14:00"`)
@@ -90,24 +98,38 @@ func (s pointSelector) run(ctx context.Context) (Selected, error) {
 
 	journal := found.journalPoint()
 	if journal.Usable() && s.q.Preview {
-		return Selected{found.nearest, journal, s.coverage(found, found.reply.GetPoint())}, nil
+		return Selected{
+			Point:    found.nearest,
+			TooLate:  s.isTooNew(found.nearest),
+			Journal:  journal,
+			Coverage: s.coverage(found, found.reply.GetPoint()),
+		}, nil
 	}
 
 	if journal.Usable() {
-		assembled, err := s.assemble(ctx, s.request(found.nearest), *journal)
+		assembled, err := s.assemble(ctx, found)
 		if err != nil {
 			return Selected{}, err
 		}
-		if assembled != nil {
-			return Selected{Point: assembled, Coverage: s.coverage(found, assembled)}, nil
-		}
-		journal = nil // the journal has lost the point meanwhile
+		return Selected{Point: assembled, Coverage: s.coverage(found, assembled)}, nil
 	}
 
 	if s.isTooNew(found.nearest) {
-		return Selected{}, NoPointError(s.q.Time, found.next())
+		return Selected{}, s.noPointError(found)
 	}
-	return Selected{found.nearest, journal, s.coverage(found, found.nearest)}, nil
+	return Selected{Point: found.nearest, Journal: journal, Coverage: s.coverage(found, found.nearest)}, nil
+}
+
+// noPointError explains why no point is early enough.
+func (s pointSelector) noPointError(found findings) error {
+	if found.skipped == nil {
+		return NoPointError(s.q.Time, found.next())
+	}
+
+	err := fmt.Errorf("%w: no point is as old as %s by both clocks: the gateway's clock was %s ahead of the cluster's",
+		api.ErrNotFound, s.text(s.q.Time), aheadAt(found.skipped).Round(time.Second))
+	return api.WithAdvice(err,
+		api.Step("give the time by the gateway's clock, or the number of a point; to see the points, run", "weir snapshot list"))
 }
 
 // findings are the points around the requested time.
@@ -115,6 +137,7 @@ type findings struct {
 	nearest *rpc.PointInfo          // the newest stored point that is not after the time, or else the oldest
 	later   *rpc.PointInfo          // the first stored point after the time, or nil
 	reply   *rpc.FindInJournalReply // nil if the leader is too old to have a journal
+	skipped datedPoint              // a point that is too late only by the gateway's clock, or nil
 }
 
 // search finds the points around the time. Retention then spares the nearest stored one for a
@@ -127,7 +150,7 @@ func (s pointSelector) search(ctx context.Context) (findings, error) {
 			return findings{}, err
 		}
 
-		found.reply, err = s.findInJournal(ctx, found.nearest)
+		err = s.searchJournal(ctx, &found)
 		justDeleted := errors.Is(err, api.ErrNotFound) && found.nearest.GetNumber() != previous.GetNumber()
 		if !justDeleted {
 			return found, err
@@ -136,9 +159,54 @@ func (s pointSelector) search(ctx context.Context) (findings, error) {
 	}
 }
 
-// request asks for the points of the journal that are better than the nearest stored one.
-func (s pointSelector) request(nearest *rpc.PointInfo) *rpc.JournalRequest {
-	request := &rpc.JournalRequest{Group: s.id.UUID[:], Time: s.q.Time.UnixNano(), Search: s.q.Search}
+// searchJournal sets found.reply. The journal is ordered by the cluster's clock. If the point that
+// it offers is too late by the gateway's clock, a bisection finds an earlier one that is not.
+func (s pointSelector) searchJournal(ctx context.Context, found *findings) (err error) {
+	var asked int64
+	if s.q.Time.After(time.Unix(0, 0)) { // UnixNano overflows for very early years
+		asked = s.q.Time.UnixNano()
+	}
+
+	found.reply, err = s.findInJournal(ctx, found.nearest, asked)
+	offered := found.reply.GetPoint()
+	if err != nil || offered == nil {
+		return err
+	}
+	if !s.isTooNew(offered) {
+		found.skipped = nil // the gateway's clock was corrected after any stored point that it rules out
+		if found.later.GetNumber() < offered.GetNumber() {
+			found.later = nil
+		}
+		return nil
+	}
+
+	// Invariant: the limit early selects no point that is too late, and the limit late does.
+	found.skipped = offered
+	early, late := int64(0), offered.GetTime()
+	for limit := early; ; limit = early + (late-early)/2 {
+		reply, err := s.findInJournal(ctx, found.nearest, limit)
+		if err != nil {
+			return err
+		}
+
+		if p := reply.GetPoint(); p != nil && s.isTooNew(p) {
+			found.skipped = p
+			late = p.GetTime()
+		} else {
+			found.reply = reply
+			early = max(limit, reply.GetSequel().GetNext()-1)
+		}
+
+		if late-early <= 1 {
+			return nil
+		}
+	}
+}
+
+// request asks for the points of the journal that are better than the nearest stored one, and not
+// after limit, in Unix nanoseconds by the cluster's clock.
+func (s pointSelector) request(nearest *rpc.PointInfo, limit int64) *rpc.JournalRequest {
+	request := &rpc.JournalRequest{Group: s.id.UUID[:], Time: limit, Search: s.q.Search}
 	if !s.isTooNew(nearest) {
 		request.Above = nearest.GetNumber()
 	}
@@ -149,8 +217,12 @@ func (s pointSelector) text(t time.Time) string {
 	return t.In(s.q.Time.Location()).Format(pointtime.WithOffset)
 }
 
-func (s pointSelector) isTooNew(p *rpc.PointInfo) bool {
-	return time.Unix(0, p.GetTime()).After(s.q.Time)
+func (s pointSelector) isTooNew(p datedPoint) bool {
+	at := time.Unix(0, p.GetTime())
+	if !s.q.ClusterClock {
+		at = at.Add(aheadAt(p))
+	}
+	return at.After(s.q.Time)
 }
 
 // NoPointError returns the api.ErrNotFound for a time before the oldest point.
@@ -164,6 +236,7 @@ func NoPointError(asked, oldest time.Time) error {
 // searchStored returns the readable stored points around the time.
 func (s pointSelector) searchStored(ctx context.Context) (findings, error) {
 	var later *rpc.PointInfo
+	var skipped datedPoint
 	var before uint64
 	for more := true; more; {
 		page, err := RecoveryPointsBefore(ctx, s.calls, s.id, before, PointsMax)
@@ -177,7 +250,10 @@ func (s pointSelector) searchStored(ctx context.Context) (findings, error) {
 				continue
 			}
 			if !s.isTooNew(p) {
-				return findings{nearest: p, later: later}, nil
+				return findings{nearest: p, later: later, skipped: skipped}, nil
+			}
+			if !time.Unix(0, p.GetTime()).After(s.q.Time) {
+				skipped = p
 			}
 			later = p
 		}
@@ -192,14 +268,14 @@ func (s pointSelector) searchStored(ctx context.Context) (findings, error) {
 		return findings{}, fmt.Errorf("%w: the group has no point that can be read", api.ErrNotFound)
 	}
 
-	return findings{nearest: later, later: later}, nil
+	return findings{nearest: later, later: later, skipped: skipped}, nil
 }
 
-func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo) (*rpc.FindInJournalReply, error) {
+func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo, limit int64) (*rpc.FindInJournalReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
 
-	reply, err := s.journal.FindInJournal(ctx, s.request(nearest))
+	reply, err := s.journal.FindInJournal(ctx, s.request(nearest, limit))
 	return reply, apierr.FromCluster(err)
 }
 
@@ -222,8 +298,12 @@ func (f findings) journalPoint() *api.JournalPoint {
 	return found
 }
 
-// assemble returns the point once it is stored, or nil if the journal has none any more.
-func (s pointSelector) assemble(ctx context.Context, request *rpc.JournalRequest, found api.JournalPoint) (*rpc.PointInfo, error) {
+// assemble returns the point that the journal has offered, once it is stored. It never returns
+// another one, because the user may have seen the offer.
+func (s pointSelector) assemble(ctx context.Context, search findings) (*rpc.PointInfo, error) {
+	offered, found := search.reply.GetPoint(), *search.journalPoint()
+	request := s.request(search.nearest, offered.GetTime())
+
 	// A search waits for the reply, because an abandoned call could add its point after EndSearch.
 	parent := ctx
 	if s.q.Search != nil {
@@ -241,13 +321,28 @@ func (s pointSelector) assemble(ctx context.Context, request *rpc.JournalRequest
 		if err != nil {
 			return nil, s.assemblyError(found, err)
 		}
-		if reply.GetAssembled() != nil || reply.GetPoint() == nil {
-			return reply.GetAssembled(), nil
+		if reply.GetPoint().GetNumber() != offered.GetNumber() {
+			return nil, s.assemblyError(found, fmt.Errorf("%w: the journal has lost it meanwhile", api.ErrConflict))
 		}
+
+		// For a point that is not stored, the leader may only have estimated the gateway's time.
+		if assembled := reply.GetAssembled(); assembled != nil && s.isTooNew(assembled) {
+			return nil, s.lateError(assembled)
+		} else if assembled != nil {
+			return assembled, nil
+		}
+
 		if err := backoff.Sleep(ctx, IngestPoll); err != nil {
 			return nil, s.assemblyError(found, err)
 		}
 	}
+}
+
+// lateError refuses an assembled point that is too late by the gateway's clock.
+func (s pointSelector) lateError(p *rpc.PointInfo) error {
+	return api.Advise(fmt.Errorf("%w: point %d is from %s by the gateway's clock, which is after the requested time",
+		api.ErrConflict, p.GetPoint().GetEnd(), s.text(time.Unix(0, p.GetGatewayTime()))),
+		"choose an earlier time, or give the number of that point")
 }
 
 func (s pointSelector) report(found api.JournalPoint, reply *rpc.AssemblePointReply) {

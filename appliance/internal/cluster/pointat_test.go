@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,7 +44,7 @@ func (l *pruningLeader) FindInJournal(_ context.Context, r *rpc.JournalRequest, 
 }
 
 func (l *pruningLeader) AssemblePoint(context.Context, *rpc.JournalRequest, ...grpc.CallOption) (*rpc.AssemblePointReply, error) {
-	return &rpc.AssemblePointReply{Assembled: pointOfSecond(2)}, nil
+	return &rpc.AssemblePointReply{Point: &rpc.JournalPoint{Number: 2}, Assembled: pointOfSecond(2)}, nil
 }
 
 func TestTimeSelectsAPointThatRetentionIsDeleting(t *testing.T) {
@@ -128,28 +128,98 @@ func TestTimeIsInTheFutureOnlyByBothClocks(t *testing.T) {
 	}
 }
 
-func TestAnswerWarnsIfTheGatewayIsAhead(t *testing.T) {
-	for name, c := range map[string]struct {
-		sealed int64 // the second of the point by the gateway's clock
-		now    time.Duration
-		warns  bool
-	}{
-		"at the point":     {22, 0, true},
-		"at present":       {2, 20 * time.Second, true},
-		"older leader":     {0, 20 * time.Second, true},
-		"behind":           {1, -20 * time.Second, false},
-		"within tolerance": {3, 0, false},
-	} {
-		point := pointOfSecond(2)
-		point.GatewayTime = c.sealed * int64(time.Second)
-		idle := &rpc.Sequel{Number: 2, UnchangedUntil: int64(6 * time.Second), ChangedBy: int64(6 * time.Second)}
-		selector := pointSelector{q: TimeQuery{Time: time.Unix(5, 0)}, gatewayAhead: c.now}
+// journalLeader has a point for each of the seconds 1 to 100, and stores every 40th from the first.
+type journalLeader struct {
+	rpc.ProviderClient
+	rpc.JournalClient
+	ahead func(second uint64) time.Duration // of the gateway's clock
+	lost  uint64                            // an assembly finds that the journal lacks the points from this one on
+}
 
-		got := selector.coverage(findings{nearest: point, reply: &rpc.FindInJournalReply{Sequel: idle}}, point)
-		answer := pointtime.Answer(got.Point, got.Asked, got)
-		byGateway := pointtime.Zoned(time.Unix(cmp.Or(c.sealed, 22), 0)) + " by the gateway's"
-		if strings.Contains(answer, byGateway) != c.warns || strings.Contains(answer, "nothing changed") == c.warns {
+func (l *journalLeader) point(n uint64) *rpc.PointInfo {
+	p := pointOfSecond(n)
+	p.GatewayTime = p.Time + int64(l.ahead(n))
+	return p
+}
+
+func (l *journalLeader) Points(context.Context, *rpc.PointsRequest, ...grpc.CallOption) (*rpc.PointsReply, error) {
+	return &rpc.PointsReply{Points: []*rpc.PointInfo{l.point(1), l.point(41), l.point(81)}, Newest: 81}, nil
+}
+
+func (l *journalLeader) FindInJournal(_ context.Context, r *rpc.JournalRequest, _ ...grpc.CallOption) (*rpc.FindInJournalReply, error) {
+	n := min(uint64(r.GetTime()/int64(time.Second)), 100)
+	selected := max(n, r.GetAbove())
+	reply := &rpc.FindInJournalReply{Sequel: &rpc.Sequel{Number: selected, Next: pointOfSecond(selected + 1).Time}}
+	if p := l.point(n); n > r.GetAbove() {
+		reply.Point = &rpc.JournalPoint{Number: n, Time: p.Time, GatewayTime: p.GatewayTime}
+	}
+	return reply, nil
+}
+
+func (l *journalLeader) AssemblePoint(_ context.Context, r *rpc.JournalRequest, _ ...grpc.CallOption) (*rpc.AssemblePointReply, error) {
+	n := min(uint64(r.GetTime()/int64(time.Second)), l.lost-1)
+	if n <= r.GetAbove() {
+		return &rpc.AssemblePointReply{}, nil
+	}
+	return &rpc.AssemblePointReply{Point: &rpc.JournalPoint{Number: n}, Assembled: l.point(n)}, nil
+}
+
+func (l *journalLeader) selectPoint(t *testing.T, q TimeQuery) (Selected, error) {
+	return pointSelector{calls: l, journal: l, q: q, now: time.Now}.run(t.Context())
+}
+
+func TestTimeSelectsNothingLaterByEitherClock(t *testing.T) {
+	between := func(first, last uint64, ahead time.Duration) func(uint64) time.Duration {
+		return func(second uint64) time.Duration {
+			if second < first || second > last {
+				return 0
+			}
+			return ahead
+		}
+	}
+
+	sixty := TimeQuery{Time: time.Unix(60, 0)}
+	for name, c := range map[string]struct {
+		ahead func(uint64) time.Duration
+		query TimeQuery
+		want  uint64 // 0: none
+		notes bool
+	}{
+		"slow node":            {between(1, 100, 30*time.Second), sixty, 30, true},
+		"a jump ahead":         {between(50, 100, time.Hour), sixty, 49, true},
+		"corrected since":      {between(30, 50, time.Hour), sixty, 60, false},
+		"slow gateway":         {between(1, 100, -20*time.Second), sixty, 60, false},
+		"within the tolerance": {between(1, 100, time.Second), sixty, 60, false},
+		"always far ahead":     {between(1, 100, time.Hour), sixty, 0, false},
+		"a search":             {between(1, 100, time.Hour), TimeQuery{Time: sixty.Time, ClusterClock: true}, 60, true},
+		"a mistyped century":   {between(1, 100, 0), TimeQuery{Time: time.Date(1500, 1, 1, 0, 0, 0, 0, time.UTC)}, 0, false},
+	} {
+		leader := &journalLeader{ahead: c.ahead, lost: 101}
+		got, err := leader.selectPoint(t, c.query)
+		if got.Point.GetNumber() != c.want || errors.Is(err, api.ErrNotFound) != (c.want == 0) {
+			t.Errorf("%s: the time selects %v, %v; want point %d", name, got.Point, err, c.want)
+		}
+		if err != nil {
+			continue
+		}
+
+		answer := pointtime.Answer(got.Coverage.Point, got.Coverage.Asked, got.Coverage)
+		if strings.Contains(answer, "ahead of the cluster's") != c.notes {
 			t.Errorf("%s: %s", name, answer)
+		}
+
+		again, err := leader.selectPoint(t, TimeQuery{Time: got.Coverage.Selector()})
+		if !c.query.ClusterClock && again.Point.GetNumber() != c.want {
+			t.Errorf("%s: the point's own time selects %v, %v", name, again.Point, err)
+		}
+	}
+}
+
+func TestLostPointIsNotReplacedByAnEarlierOne(t *testing.T) {
+	for _, lost := range []uint64{42, 55} {
+		leader := &journalLeader{ahead: func(uint64) time.Duration { return 0 }, lost: lost}
+		if got, err := leader.selectPoint(t, TimeQuery{Time: time.Unix(60, 0)}); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("without the points from %d on, the time selects %v, %v", lost, got.Point, err)
 		}
 	}
 }

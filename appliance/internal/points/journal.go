@@ -14,19 +14,15 @@ import (
 
 // SnapshotAt implements admin.Snapshots.
 func (s *Catalog) SnapshotAt(ctx context.Context, group string, t time.Time, orLater bool) (api.Snapshot, error) {
-	p, err := s.selectByTime(ctx, group, cluster.TimeQuery{Time: t, Preview: true})
-	if err == nil && p.Time.After(t) && !orLater {
-		return api.Snapshot{}, cluster.NoPointError(t, p.Time)
-	}
-	return p, err
+	return s.selectByTime(ctx, group, cluster.TimeQuery{Time: t, Preview: true}, orLater)
 }
 
 // AssembleSnapshot implements admin.Snapshots.
 func (s *Catalog) AssembleSnapshot(ctx context.Context, group string, t time.Time, report func(api.Progress)) (api.Snapshot, error) {
-	return s.selectByTime(ctx, group, cluster.TimeQuery{Time: t, Report: report})
+	return s.selectByTime(ctx, group, cluster.TimeQuery{Time: t, Report: report}, false)
 }
 
-func (s *Catalog) selectByTime(ctx context.Context, group string, q cluster.TimeQuery) (api.Snapshot, error) {
+func (s *Catalog) selectByTime(ctx context.Context, group string, q cluster.TimeQuery, orLater bool) (api.Snapshot, error) {
 	id, name, err := s.restorableID(ctx, group)
 	if err != nil {
 		return api.Snapshot{}, err
@@ -38,6 +34,9 @@ func (s *Catalog) selectByTime(ctx context.Context, group string, q cluster.Time
 	selected, err := s.cluster.PointAt(ctx, id, q)
 	if err != nil {
 		return api.Snapshot{}, err
+	}
+	if selected.TooLate && !orLater {
+		return api.Snapshot{}, cluster.NoPointError(q.Time, timeOf(selected.Point))
 	}
 
 	out := s.describe(name, selected.Point, false, s.suspectPoints(ctx, id.UUID[:]))

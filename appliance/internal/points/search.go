@@ -262,7 +262,7 @@ func (s *fileSearch) bisect(ctx context.Context) error {
 		}
 
 		s.report(api.Progress{What: "searching the journal", Done: done, Total: done + steps, Unit: "points"})
-		selected, err := s.cluster.PointAt(ctx, s.group, cluster.TimeQuery{Time: middle, Search: s.id[:]})
+		selected, err := s.cluster.PointAt(ctx, s.group, cluster.TimeQuery{Time: middle, Search: s.id[:], ClusterClock: true})
 		if err != nil {
 			return err
 		}
@@ -292,7 +292,7 @@ func (s *fileSearch) bisect(ctx context.Context) error {
 func (s *fileSearch) keepFound(ctx context.Context) (*api.FoundVersion, error) {
 	i := s.history.lastLoss()
 	before, after := s.history[i], s.history[i+1]
-	selected, err := s.cluster.PointAt(ctx, s.group, cluster.TimeQuery{Time: before.until})
+	selected, err := s.cluster.PointAt(ctx, s.group, cluster.TimeQuery{Time: before.until, ClusterClock: true})
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return nil, err
 	}
@@ -306,12 +306,12 @@ func (s *fileSearch) keepFound(ctx context.Context) (*api.FoundVersion, error) {
 	}
 
 	switch {
-	case selected.Point.GetNumber() == before.point.GetNumber():
+	case selected.Point.GetNumber() == before.point.GetNumber() && selected.Coverage.Clock == nil:
 		found.Time, found.At = lastSecond(before, selected.Coverage)
 	case s.isDeleted(ctx, before.point):
 		return nil, api.Advise(fmt.Errorf("%w: the point of %s was deleted during the search", api.ErrConflict, api.TimeText(found.Time)),
 			"search again")
-	default: // the cluster's clock was set back, so the time selects another point
+	default: // a clock was wrong, so the time selects another point
 		found.At = cluster.ExactLabel(before.point.GetPoint())
 	}
 

@@ -49,17 +49,31 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 		at.Note = "" // it is printed above
 		bar.Report(at)
 	})
-	if errors.Is(err, api.ErrForbidden) && !stored.Time.After(t) {
-		fmt.Fprintln(c.ErrOrStderr(), "warning: you may not have a point assembled, so the stored point is used")
-		if warning := pointtime.ClockWarning(stored.Coverage); warning != "" {
-			fmt.Fprintln(c.ErrOrStderr(), warning)
+	if errors.Is(err, api.ErrForbidden) {
+		// Unlike the preview, this call refuses a stored point that is after the time.
+		if stored, failed := client.Do(c.Context(), d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: group, Time: t}); failed == nil {
+			fmt.Fprintln(c.ErrOrStderr(), "warning: you may not have a point assembled, so the stored point is used")
+			stored.Journal = nil
+			stored.Coverage = nil // it describes the point of the journal
+			return stored, nil
 		}
-		stored.Coverage = nil // it describes the point of the journal
-		return stored, nil
+	}
+	if err != nil {
+		return api.Snapshot{}, err
 	}
 
 	p.Journal = nil
-	return p, err
+	return p, CheckAnnounced(p, journal.Time)
+}
+
+// CheckAnnounced returns an error if a time has selected another point than the one of the
+// announced time, which the user has seen.
+func CheckAnnounced(selected api.Snapshot, announced time.Time) error {
+	if selected.Time.Equal(announced) {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: the time no longer selects the point of %s, but that of %s; nothing was changed",
+		api.ErrConflict, pointtime.Zoned(announced), pointtime.Zoned(selected.Time)), "to use that point, repeat the command")
 }
 
 // PointOfGroup replaces a time by the label of the point that it selects, unless a point has that

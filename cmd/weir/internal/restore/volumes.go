@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -152,6 +153,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		return shell.Join("weir", "restore", present.Title()+"/"+volume, "--at", point)
 	}
 
+	var shown api.Snapshot // the point of the preview
 	run := func(dryRun bool) error {
 		in.DryRun = dryRun
 		bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
@@ -164,6 +166,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 			return err
 		}
 
+		shown = out.To
 		if !searchFormer {
 			out.To.Journal = point.Journal
 			out.To.Coverage = point.Coverage
@@ -184,5 +187,28 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 	if err := r.ask(c); err != nil {
 		return err
 	}
+
+	// The answer may have taken long, so the time could select another point by now.
+	if searchFormer {
+		confirmed, err := r.stored(c, d, shown)
+		if err != nil {
+			return err
+		}
+		in.Point = confirmed.Point.ExactLabel()
+		in.Time = time.Time{}
+	}
 	return run(false)
+}
+
+// stored returns the point that a preview has shown, and has it assembled if necessary.
+func (r *command) stored(c *cobra.Command, d *client.Client, shown api.Snapshot) (api.Snapshot, error) {
+	if !shown.Journal.Usable() {
+		return shown, nil
+	}
+
+	assembled, err := lookup.PointAt(c, d, shown.GroupID, r.asked)
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return assembled, lookup.CheckAnnounced(assembled, shown.Journal.Time)
 }
