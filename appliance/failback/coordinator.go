@@ -281,6 +281,18 @@ func (c *Coordinator) Runs() []api.FailbackRun {
 	return all.state(Caller{Node: true}, nil).Runs
 }
 
+// Servers returns the gateways at the standby site from which a failback returns its groups, as far
+// as they are known yet.
+func (c *Coordinator) Servers(id string) (gateways []string) {
+	all, _ := decode(c.Store.Cached()) // as in Runs
+	if r := all.find(func(r *Record) bool { return r.ID == id }); r != nil {
+		for _, m := range r.everyMachine() {
+			gateways = append(gateways, m.Protector)
+		}
+	}
+	return gateways
+}
+
 // Abandon ends a failback at any stage, and leaves its machines as they are. If a retreat is
 // waiting for home gateways, Abandon gives up only that wait.
 func (c *Coordinator) Abandon(ctx context.Context, id string) error {

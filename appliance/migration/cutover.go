@@ -133,7 +133,7 @@ func (c *cutover) covers(ctx context.Context, disks []migrate.Disk) error {
 // same name.
 func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (err error) {
 	volumes := c.g.Path.Volumes()
-	if len(volumes) == 0 {
+	if len(volumes) == 0 && !c.handover { // a handover needs no destination
 		return api.WithAdvice(fmt.Errorf("%w: the group has no volume", api.ErrConflict),
 			api.Step("end the migration with", "weir migrate abort "+shell.Word(c.g.Name)))
 	}

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -32,6 +33,25 @@ func HandOver(ctx context.Context, g *group.Group, snapshot string, stopHosts fu
 		return withoutHosts{withoutStart{c}, g, stopHosts}
 	}
 	return x.cutOver(ctx, steps, report)
+}
+
+// CheckHandOver returns the error with which HandOver would refuse the group now. It changes nothing.
+// A caller that stops several groups together runs it for all of them first.
+func CheckHandOver(ctx context.Context, g *group.Group) error {
+	if m := Of(g).current(); !m.Active() || !m.Handover {
+		if err := g.Gate.Check(gate.Op{Kind: gate.StartMigration}); err != nil {
+			return err
+		}
+	}
+
+	c := &cutover{g: g, handover: true}
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.Cutover}), g.CheckReplicating(), c.checkOneCopy()); err != nil {
+		return err
+	}
+	if err := cmp.Or(g.CheckAccepted(ctx), c.covers(ctx, nil)); err != nil {
+		return err
+	}
+	return cmp.Or(g.CheckDisksWhole(ctx), g.CheckHandover(ctx))
 }
 
 func (x *migration) startHandover(ctx context.Context) error {

@@ -89,7 +89,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		}
 	}
 
-	run.Notes = notes
+	run.Notes = append(notes, s.stayingNotes(run)...)
 	return run, err
 }
 
@@ -147,7 +147,7 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 			r.Machines = append(r.Machines, m)
 		case live == nil:
 		case record.GetKind() == "":
-			notes = append(notes, api.Steps("group "+describe.GroupName(g)+" is left out, because no gateway serves it",
+			notes = append(notes, api.Steps("group "+describe.GroupName(g)+withVolumes(g)+" is left out, because no gateway serves it",
 				describe.Relocation(g).Action()))
 		case record.GetKind() == api.SourceServer:
 			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it is restored in a rescue system, as reference/failback.md describes")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failback"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -177,13 +179,53 @@ func (s *Manager) selectOfGateway(st *rpc.StatusReply, scope api.FailbackScope) 
 		case m.GetLive() != nil:
 			order = append(order, api.RunMachine{GroupID: f.Group})
 		case away && m.GetKind() == "":
-			notes = append(notes, api.Step(f.Subject()+" is left out, because it was not failed over; to bring it home too, run",
+			notes = append(notes, api.Step(f.Subject()+withVolumes(g)+" is left out, because it was not failed over; to bring it home too, run",
 				api.FailbackScope{Machine: f.Home + "/" + f.GroupName}.Command()))
 		}
 	}
 
 	slices.Sort(notes)
 	return order, slices.Compact(notes)
+}
+
+// withVolumes returns the words that name a group's volumes after the group itself, or "".
+func withVolumes(g *rpc.GroupStatus) string {
+	var names []string
+	for _, v := range g.GetVolumes() {
+		names = append(names, v.GetName())
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return " with " + english.PluralWord(len(names), "volume", "") + " " + strings.Join(names, ", ")
+}
+
+// stayingNotes names the volumes that the serving gateways of a gateway's failback have in groups of
+// their own. They may have been created for the home site's hosts, and no failback returns them. Only
+// a node knows these groups.
+func (s *Manager) stayingNotes(run api.FailbackRun) (notes []string) {
+	if !s.atNode() || !run.OfGateway() {
+		return nil
+	}
+
+	// The record names a serving gateway only after its first task, and the cluster only until the switch.
+	st, _, _ := s.c.Cluster.Latest()
+	servers := s.coordinator.Servers(run.ID)
+	for _, m := range run.Machines {
+		servers = append(servers, serverOf(cluster.GroupByID(st, m.GroupID), m.Home))
+	}
+
+	for _, g := range st.GetGroups() {
+		server := g.GetGatewayName()
+		hasAttached := g.GetMachine().GetKind() == "" && len(g.GetVolumes()) > 0
+		if hasAttached && slices.Contains(servers, server) && s.c.homeOf(g) == server {
+			notes = append(notes, fmt.Sprintf("group %s%s stays at the standby site, because it was created there; "+
+				"to move it, hand it to gateway %s, as guide/groups.md describes", describe.GroupName(g), withVolumes(g), run.Machines[0].Home))
+		}
+	}
+
+	slices.Sort(notes)
+	return notes
 }
 
 // disksOf returns the disks of the failover. If the cluster has no record of them, these are the

@@ -71,6 +71,11 @@ func (s standbyVolumes) Round(ctx context.Context, p failback.Permit) (api.Point
 		return api.Point{}, err
 	}
 
+	// So does everything else that would stop the handover. By then, other groups have no hosts.
+	if err := migration.CheckHandOver(ctx, g); err != nil {
+		return api.Point{}, err
+	}
+
 	point, err := g.SealAndCommit(ctx)
 	return describe.Point(point), err
 }

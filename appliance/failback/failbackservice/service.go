@@ -231,6 +231,7 @@ func (s *Manager) FailbackRuns(ctx context.Context) ([]api.FailbackRun, error) {
 	runs := slices.Clone(list)
 	for i, run := range runs {
 		runs[i] = s.withDetachSteps(run)
+		runs[i].Notes = s.stayingNotes(run)
 	}
 	return runs, err
 }
