@@ -59,7 +59,7 @@ func (c Config) startBitmaps(ctx context.Context, h hypervisor, disks []disk, jo
 		}
 	}
 
-	if err := removeBitmaps(ctx, h, c.prefix(), needed...); err != nil {
+	if err := removeTopBitmaps(ctx, h, c.prefix(), needed...); err != nil {
 		return err
 	}
 
@@ -108,7 +108,20 @@ func removeBitmaps(ctx context.Context, h hypervisor, prefix string, keep ...str
 	if err != nil {
 		return err
 	}
+	return removeBitmapsOf(ctx, h, nodes, prefix, keep...)
+}
 
+// removeTopBitmaps is removeBitmaps for the nodes to which the devices write. A snapshot moves
+// bitmaps out of its reach, and holder.confirm removes those.
+func removeTopBitmaps(ctx context.Context, h hypervisor, prefix string, keep ...string) error {
+	nodes, err := topNodes(ctx, h)
+	if err != nil {
+		return err
+	}
+	return removeBitmapsOf(ctx, h, nodes, prefix, keep...)
+}
+
+func removeBitmapsOf(ctx context.Context, h hypervisor, nodes []blockNode, prefix string, keep ...string) (err error) {
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
 			remove := func() error {

@@ -54,7 +54,7 @@ func cleanUp(ctx context.Context, c Config, dir string) error {
 		if err != nil {
 			return fmt.Errorf("ending the backup job: %w", err)
 		}
-		if err := errors.Join(removeBitmaps(ctx, h, c.changesBitmap()), removeScratchFiles(c)); err != nil {
+		if err := errors.Join(removeTopBitmaps(ctx, h, c.changesBitmap()), removeScratchFiles(c)); err != nil {
 			return err
 		}
 		return frozen

@@ -16,7 +16,7 @@ import (
 
 // dismantleBackup removes the NBD server, the jobs and the scratch nodes of a backup with QMP
 // commands.
-func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix string, isScratch func(blockNode) bool) error {
+func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix string, isScratch func(node string) bool) error {
 	ours, err := ownsServer(ctx, h, c)
 	if err == nil && ours {
 		err = ignoreRefusal(h.monitor(ctx, "nbd-server-stop", nil, nil))
@@ -28,11 +28,11 @@ func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix stri
 		return err
 	}
 
-	nodes, err := blockNodes(ctx, h)
-	for _, format := range []string{"qcow2", "file"} { // an image holds its file open
+	nodes, err := nodeStats(ctx, h)
+	for _, isImage := range []bool{true, false} { // an image holds its file open
 		for _, n := range nodes {
-			if err == nil && n.Image.Format == format && isScratch(n) {
-				err = h.monitor(ctx, "blockdev-del", qmp.Args{"node-name": n.Name}, nil)
+			if err == nil && (n.Below != nil) == isImage && isScratch(n.Node) {
+				err = h.monitor(ctx, "blockdev-del", qmp.Args{"node-name": n.Node}, nil)
 			}
 		}
 	}

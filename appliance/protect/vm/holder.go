@@ -241,7 +241,11 @@ func (h *holder) confirm(ctx context.Context, inv inventory) error {
 		}
 	}
 
-	return nil
+	// Only this listing shows the bitmaps that a snapshot has left on a backing image.
+	nodes = slices.DeleteFunc(nodes, func(n blockNode) bool {
+		return slices.ContainsFunc(inv.images(), func(d disk) bool { return d.Node == n.Name })
+	})
+	return removeBitmapsOf(ctx, h.hypervisor, nodes, h.Config.prefix(), h.Config.pausedBitmap())
 }
 
 // beginBackup fixes the moment of the round.

@@ -156,12 +156,21 @@ func (v *libvirtVM) reportEndedJobs(ctx context.Context) {
 // endForgottenBackup removes a backup of this protection that only QEMU knows, because libvirt was
 // killed while it began or ended it.
 func (v *libvirtVM) endForgottenBackup(ctx context.Context) error {
-	isScratch := func(n blockNode) bool {
-		return strings.Contains(n.Image.Filename, "/"+v.config.prefix())
-	}
-	nodes, err := blockNodes(ctx, v)
-	if err != nil || !slices.ContainsFunc(nodes, isScratch) || v.busy(ctx) {
+	if loose, err := hasLooseNodes(ctx, v); err != nil || !loose {
 		return err
 	}
-	return dismantleBackup(ctx, v, v.config, libvirtJobPrefix, isScratch)
+
+	nodes, err := blockNodes(ctx, v)
+	var scratch []string
+	for _, n := range nodes {
+		isOurs := strings.Contains(n.Image.Filename, "/"+v.config.prefix())
+		if isOurs && (n.Image.Format == "qcow2" || n.Image.Format == "file") {
+			scratch = append(scratch, n.Name)
+		}
+	}
+	if err != nil || len(scratch) == 0 || v.busy(ctx) {
+		return err
+	}
+
+	return dismantleBackup(ctx, v, v.config, libvirtJobPrefix, func(node string) bool { return slices.Contains(scratch, node) })
 }

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -107,4 +111,59 @@ func TestNodesAreNotListedDuringACreateJob(t *testing.T) {
 		t.Errorf("listing the nodes returned %v", err)
 	}
 	r.Kill() // the job cannot be canceled
+}
+
+// No check can rule out that another program begins a job just before a listing, so a round lists
+// the nodes only during its own backup. That must also remove the bitmaps below a new snapshot.
+//
+//weir:extra
+func TestRoundListsNodesOnlyDuringItsBackup(t *testing.T) {
+	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"qcow2"}})
+	var listings atomic.Int64
+	checkListing := func() {
+		listings.Add(1)
+		if jobs, err := r.Libvirt.TryVirsh("qemu-monitor-command", r.Name, "query-jobs"); !strings.Contains(jobs, `"backup"`) {
+			t.Errorf("the nodes are listed with the jobs %s, %v", jobs, err)
+		}
+	}
+
+	socket := filepath.Join(r.Libvirt.Dir, "proxy")
+	listener, err := net.Listen("unix", socket)
+	r.must(err)
+	defer listener.Close()
+
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			daemon, err := net.Dial("unix", filepath.Join(r.Libvirt.Dir, "libvirt", "libvirt-sock"))
+			if err != nil {
+				client.Close()
+				continue
+			}
+
+			go func() { defer client.Close(); io.Copy(client, daemon) }()
+			go func() {
+				defer daemon.Close()
+				io.Copy(hookedWriter{daemon, "query-named-block-nodes", checkListing}, client)
+			}()
+		}
+	}()
+
+	direct := r.source.config.Libvirt
+	r.source.config.Libvirt = "qemu+unix:///session?socket=" + socket
+	defer func() { r.source.config.Libvirt = direct }()
+
+	r.round("hda")
+	r.Libvirt.Virsh(t, "snapshot-create-as", r.Name, "overlay", "--disk-only", "--no-metadata")
+	r.round("hda")
+
+	var nodes []blockNode
+	r.Monitor("query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
+	tracked := slices.DeleteFunc(nodes, func(n blockNode) bool { return len(n.Bitmaps) == 0 })
+	if listings.Load() == 0 || len(tracked) != 1 {
+		t.Errorf("after %d listings, these nodes have bitmaps: %+v", listings.Load(), tracked)
+	}
 }

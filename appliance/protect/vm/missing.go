@@ -3,7 +3,9 @@ package vm
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/durable"
 )
@@ -21,6 +23,20 @@ func MissingDisks(ctx context.Context, c Config) (names []string, _ error) {
 		}
 	}
 	return names, ctx.Err()
+}
+
+// RunningSize returns the size in bytes of a disk of a running VM, as QEMU has it.
+func RunningSize(ctx context.Context, c Config, name string) (int64, error) {
+	inv, err := (&Source{config: c}).inspectHypervisor(ctx)
+	if err != nil {
+		return 0, err
+	}
+
+	i := slices.IndexFunc(inv.Disks, func(d disk) bool { return d.Name == name })
+	if i < 0 || !inv.Running {
+		return 0, fmt.Errorf("QEMU does not have disk %s open", name)
+	}
+	return inv.Disks[i].Size, nil
 }
 
 // HasMigrated reports whether the Source with the directory dir last saw its VM migrate to another

@@ -45,10 +45,11 @@ type (
 		Flags []string `json:"flags"`
 	}
 	blockStats struct {
-		QDev   string       `json:"qdev"`
-		Node   string       `json:"node-name"`
-		Below  *blockStats  `json:"parent"` // the node that a filter passes writes to, or the file of an image
-		Writes *writeCounts `json:"stats"`
+		QDev    string       `json:"qdev"`
+		Node    string       `json:"node-name"`
+		Below   *blockStats  `json:"parent"` // the node that a filter passes writes to, or the file of an image
+		Backing *blockStats  `json:"backing"`
+		Writes  *writeCounts `json:"stats"`
 	}
 	writeCounts struct {
 		Writes         int64 `json:"wr_operations"`
@@ -96,6 +97,11 @@ func (b storedBitmap) inUse() bool { return slices.Contains(b.Flags, "in-use") }
 // writesTo reports whether the writes to s pass through a node.
 func (s *blockStats) writesTo(node string) bool {
 	return s != nil && (s.Node == node || s.Below.writesTo(node))
+}
+
+// contains reports whether a node is s, or one of its files or backing images.
+func (s *blockStats) contains(node string) bool {
+	return s != nil && (s.Node == node || s.Below.contains(node) || s.Backing.contains(node))
 }
 
 // written reports whether QEMU may have written to s or to a node below it.
@@ -165,12 +171,47 @@ func checkListable(ctx context.Context, h hypervisor) error {
 	return nil
 }
 
+// blockNodes lists all of QEMU's nodes. Another program can begin a job just after checkListable, so
+// an ordinary round calls it only while its own backup keeps other operations away from the disks.
 func blockNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
 	if err := checkListable(ctx, h); err != nil {
 		return nil, err
 	}
 	err = h.monitor(ctx, "query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
 	return nodes, err
+}
+
+// topNodes returns the node that each device writes to. Unlike blockNodes, it is safe at any time.
+func topNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
+	var devices []blockDevice
+	err = h.monitor(ctx, "query-block", nil, &devices)
+	for _, b := range devices {
+		if b.Node != nil {
+			nodes = append(nodes, *b.Node)
+		}
+	}
+	return nodes, err
+}
+
+// nodeStats returns all of QEMU's nodes without their images and bitmaps, which is safe at any time.
+func nodeStats(ctx context.Context, h hypervisor) (nodes []blockStats, err error) {
+	err = h.monitor(ctx, "query-blockstats", qmp.Args{"query-nodes": true}, &nodes)
+	return nodes, err
+}
+
+// hasLooseNodes reports whether QEMU has a node that is in the chain of no device, such as the
+// scratch image of a backup.
+func hasLooseNodes(ctx context.Context, h hypervisor) (bool, error) {
+	var devices []blockStats
+	if err := h.monitor(ctx, "query-blockstats", nil, &devices); err != nil {
+		return false, err
+	}
+
+	nodes, err := nodeStats(ctx, h)
+	isLoose := func(n blockStats) bool {
+		return !slices.ContainsFunc(devices, func(d blockStats) bool { return d.contains(n.Node) })
+	}
+	return slices.ContainsFunc(nodes, isLoose), err
 }
 
 // action returns one step of a QMP transaction.

@@ -257,7 +257,7 @@ func (q *plainQEMU) beginBackup(ctx context.Context, socket string, disks []disk
 }
 
 func (q *plainQEMU) endBackup(ctx context.Context) error {
-	return dismantleBackup(ctx, q, q.config, q.config.prefix(), func(n blockNode) bool { return strings.HasPrefix(n.Name, q.config.prefix()) })
+	return dismantleBackup(ctx, q, q.config, q.config.prefix(), func(node string) bool { return strings.HasPrefix(node, q.config.prefix()) })
 }
 
 func (q *plainQEMU) setPaused(ctx context.Context, paused bool) error {

@@ -156,13 +156,13 @@ func (j *job) measure(ctx context.Context, d *disk, inUse bool) error {
 		return nil
 	}
 
-	return j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) error {
-		was, _ := j.record.ByID(d.id)
-		if _, size, _, err := l.DomainGetBlockInfo(j.domain.handle, was.Name, 0); err == nil { // the running VM may lack the disk
-			d.chain.Size = int64(size)
-		}
-		return nil
-	})
+	// libvirt's own query for the size lists QEMU's nodes, which can crash QEMU 7.2. The VM may be
+	// busy, or lack the disk. The restore measures again once the VM is off.
+	was, _ := j.record.ByID(d.id)
+	if size, err := vm.RunningSize(ctx, j.target.config(), was.Name); err == nil {
+		d.chain.Size = size
+	}
+	return ctx.Err()
 }
 
 // cannotOpen handles an error of a disk server. Only its text shows that a network disk, or a file

@@ -18,10 +18,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //weir:extra
@@ -243,6 +245,37 @@ func encryptedDisks(r *rig) {
 		if !bytes.Contains(r.read(image), []byte("sha512\x00")) {
 			r.t.Errorf("the LUKS header of %s does not name SHA-512, so creating it fails at random on a fast processor", image)
 		}
+	}
+
+	previewAfterAPull(r, r.commit(c))
+}
+
+// previewAfterAPull previews the restore of a running VM whose first disk has a stream job that has
+// ended, but is not dismissed. Listing the nodes at that time crashes QEMU 7.2.
+func previewAfterAPull(r *rig, p Point) {
+	r.virsh("start")
+	var devices []struct {
+		Inserted struct {
+			Node   string `json:"node-name"`
+			Driver string `json:"drv"`
+		}
+	}
+	r.Monitor("query-block", nil, &devices)
+	for _, d := range devices {
+		if d.Inserted.Driver == "qcow2" {
+			r.Monitor("block-stream", qmp.Args{"job-id": "pull", "device": d.Inserted.Node, "auto-dismiss": false}, nil)
+		}
+	}
+
+	testenv.Until(r.t, "the pull has ended", func() bool {
+		var jobs []struct{ Status string }
+		r.Monitor("query-jobs", nil, &jobs)
+		return len(jobs) == 1 && jobs[0].Status == "concluded"
+	})
+
+	plan, err := Inspect(r.t.Context(), r.target, p)
+	if state := r.virsh("domstate"); err != nil || !plan.Running || !strings.Contains(state, "running") {
+		r.t.Errorf("after the preview, the VM is %s: %v", state, err)
 	}
 }
 
