@@ -21,7 +21,8 @@ type MachineRestore struct {
 	Start   bool   `json:"start,omitempty" doc:"start the VM afterwards"`
 	Libvirt string `json:"libvirt,omitempty" doc:"URI of the daemon, for a machine that this gateway does not protect yet"`
 
-	CompareFirst bool `json:"compare_first,omitempty" doc:"compare the whole disks with the point while the VM is off, instead of relying on change tracking"`
+	Quick        bool `json:"quick,omitempty" doc:"rely on change tracking, and compare the whole disks only after the VM may start"`
+	CompareFirst bool `json:"compare_first,omitempty" doc:"compare the whole disks before the VM may start, even with quick; that is the default"`
 }
 
 // OnlyDisks returns the names in Only. That field is not a slice, because programs may compare

@@ -139,13 +139,13 @@ func (s *Site) restoreFragment() *page {
 			}
 
 			in := api.MachineRestore{
-				Point:        v.query("point"),
-				Digest:       v.query("digest"),
-				As:           v.query("as"),
-				Start:        v.query("start") != "",
-				CompareFirst: v.query("compare_first") != "",
-				Directory:    v.query("directory"),
-				Only:         v.query("only"),
+				Point:     v.query("point"),
+				Digest:    v.query("digest"),
+				As:        v.query("as"),
+				Start:     v.query("start") != "",
+				Quick:     v.query("quick") != "",
+				Directory: v.query("directory"),
+				Only:      v.query("only"),
 			}
 
 			if in.Point == "" { // the confirmation is for the reviewed point, even if a newer one arrives

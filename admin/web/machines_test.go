@@ -68,7 +68,7 @@ func TestOnlyActionsThatApply(t *testing.T) {
 	expectPage(t, site, "/machines/web1", "Fail back")
 	expectPage(t, site, "/machines/web1/restore?point=500", "Browse files", "!Review restore")
 	expectPage(t, site, "/machines/g0/restore/review?point=500&digest=d", "will be shut down", "/images/web.qcow2", "/machines/web0/restore", `value="d"`, `name="stop"`, "data-confirm")
-	expectPage(t, site, "/machines/g0/restore/review?point=500&only=vda,+vdb&start=on&compare_first=on", `name="compare_first"`, `name="start"`, `name="only" value="vda, vdb"`, "!stays shut off")
+	expectPage(t, site, "/machines/g0/restore/review?point=500&only=vda,+vdb&start=on&quick=on", `name="quick"`, `name="start"`, `name="only" value="vda, vdb"`, "!stays shut off")
 	expectPage(t, site, "/machines/g0/restore/review?point=500&as=old", "The original is not changed", `!name="stop"`)
 	expectPage(t, site, "/groups/g0/points/500", "/restore?point=500", "!Revert the volume")
 	expectPage(t, site, "/volumes/vm0", "Sensitivity", "!Attach it", "!Grow to", "!Move the volume")

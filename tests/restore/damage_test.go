@@ -22,7 +22,7 @@ func TestRestoreOfDamagedStorage(t *testing.T) {
 	s.writeUntracked(unsampled)
 	s.virsh("suspend")
 
-	out := s.weir("restore", "web", "--at", "latest", "--stop", "--start", "--yes")
+	out := s.weir("restore", "web", "--at", "latest", "--stop", "--start", "--quick", "--yes")
 	if !strings.Contains(out, "restored and verified") || !strings.Contains(out, "had changed disk hdb") {
 		t.Error(out)
 	}
@@ -34,7 +34,7 @@ func TestRestoreOfDamagedStorage(t *testing.T) {
 	testenv.Progress(t, "the restore misses the damage, and the gateway crashes at once")
 	s.write(1 << 20)
 	s.writeUntracked(unsampled)
-	out = s.weir("restore", "web", "--at", "good", "--stop", "--start", "--yes")
+	out = s.weir("restore", "web", "--at", "good", "--stop", "--start", "--quick", "--yes")
 	s.must(s.gateway.Kill())
 
 	if strings.Contains(out, "verified") {

@@ -104,9 +104,13 @@ func (s trackedSite) recordHas(member string) bool {
 	})
 }
 
+// request makes a quick restore, unless in has CompareFirst. That one is sent with neither option,
+// because it is the default.
 func (s trackedSite) request(in api.MachineRestore) (api.MachineRestored, error) {
 	call := restoreTo("good")
 	in.Point, in.Stop = call.Body.Point, true
+	in.Quick = !in.CompareFirst
+	in.CompareFirst = false
 	call.Body = in
 	return client.Follow(s.t.Context(), s.gateway.Client, calls.RestoreMachine, call, nil)
 }
@@ -120,9 +124,6 @@ func (s trackedSite) restore(in api.MachineRestore, reason string) api.MachineRe
 	s.must(err)
 
 	reads := min(len(reason), 1)
-	if in.CompareFirst { // its undo snapshot has one too
-		reads++
-	}
 	if notes := fmt.Sprint(plan.Notes); strings.Count(notes, " in full ") != reads || !strings.Contains(notes, reason) {
 		s.t.Errorf("the preview has the notes %s, want the reason %q", notes, reason)
 	}
@@ -217,6 +218,34 @@ func TestRestoreReadsOnlyChanges(t *testing.T) {
 	s.wantNewest("good")
 }
 
+// By default, a restore removes a change that no tracking has seen. A running VM is compared before
+// it stops, so only the differences are read while it is off.
+//
+//weir:extra
+func TestRestoreRemovesUntrackedChanges(t *testing.T) {
+	s := startTrackedSite(t)
+	s.write(1 << 20)
+	s.writeUntracked(unsampled)
+	before := s.content("web")
+	before[0][vmtest.ShutdownCounter]++
+
+	out := s.restore(api.MachineRestore{CompareFirst: true, Start: true}, "while the VM still runs")
+	if out.CompareLater || out.Compared >= trackedBytes {
+		t.Errorf("the restore of the running VM reports %+v", out)
+	}
+	s.want("web", s.good)
+	s.wantSnapshot(out.Undo, before)
+	s.wantNewest("good")
+
+	s.write(1 << 20)
+	s.virsh("destroy")
+	s.weir("snapshot", "create", "web-hda@off")
+	if out := s.restore(api.MachineRestore{CompareFirst: true}, "while the VM is off"); out.CompareLater || out.Compared < 2*trackedBytes {
+		t.Errorf("the restore of the stopped VM reports %+v", out)
+	}
+	s.want("web", s.good)
+}
+
 //weir:full-only
 func TestRestoreWithoutProof(t *testing.T) {
 	s := startTrackedSite(t)
@@ -273,13 +302,6 @@ func TestRestoreWithoutProof(t *testing.T) {
 			},
 		},
 		{
-			name:    "--compare-first",
-			reason:  "--compare-first",
-			in:      api.MachineRestore{CompareFirst: true},
-			rereads: true,
-			change:  func() { s.writeUntracked(unsampled) },
-		},
-		{
 			name:    "--no-undo",
 			reason:  "without an undo",
 			in:      api.MachineRestore{NoUndo: true},
@@ -302,13 +324,7 @@ func TestRestoreWithoutProof(t *testing.T) {
 		c.change()
 		c.in.Start = true
 
-		before := s.content("web")
 		out := s.restore(c.in, c.reason)
-		if c.in.CompareFirst {
-			before[0][vmtest.ShutdownCounter]++
-			s.wantSnapshot(out.Undo, before)
-		}
-
 		if out.Compared >= trackedBytes != c.rereads {
 			t.Errorf("%s: %d bytes were compared", c.name, out.Compared)
 		}

@@ -38,7 +38,7 @@ func (d unverifiedDisk) problem(machine string) string {
 		words = append(words, "--only", disk)
 	}
 
-	again := shell.Join(append(words, "--compare-first", "--stop", "--start")...)
+	again := shell.Join(append(words, "--stop", "--start")...)
 	if d.Damaged {
 		return api.Step(fmt.Sprintf("disk %s still has damage that its restore to point %d has missed. That point is intact, and the damage is not copied. "+
 			"To repair the disk, restore it again", d.Name, d.Point), again)

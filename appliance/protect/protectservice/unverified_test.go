@@ -20,7 +20,7 @@ func (r *rig) restored(s *blindSource) (stop func()) {
 }
 
 func (r *rig) advisesRestore() bool {
-	return strings.Contains(strings.Join(r.describe().Warnings, " "), "--at 7 --only b --compare-first")
+	return strings.Contains(strings.Join(r.describe().Warnings, " "), "--at 7 --only b --stop")
 }
 
 func (r *rig) loseTracking() { r.must(r.change(func(rec *record) { rec.forget("", "a restart") })) }

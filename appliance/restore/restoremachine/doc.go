@@ -9,7 +9,7 @@
 //  3. Package vmrestore compares the images where the undo snapshot differs from the point, sets its guard, and writes them.
 //  4. The mark is removed, the record is stored as written, the guard is removed, and the request returns.
 //  5. A round copies the written ranges, without sending them again or raising the ransomware alert. Then the record is removed.
-//  6. Package protectservice compares the blocks that step 3 has skipped. The point stays pinned until they are found equal.
+//  6. After a quick restore, package protectservice compares the blocks that step 3 has skipped. The point stays pinned until they are found equal.
 //
 // Until the guard is removed, the group's gate refuses the operations after which the restore could
 // not be finished.

@@ -3,33 +3,39 @@ package restoremachine
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 )
 
+// notQuick is the reason for the full read of an ordinary restore.
+const notQuick = "the storage or another program may have changed them unnoticed"
+
 // situation has the facts that decide which disks a restore reads in full.
 type situation struct {
-	compareFirst bool
-	incomplete   bool // an earlier restore has not written everything
-	damaged      bool // an earlier restore has missed damage
-	saves        bool // an undo snapshot is taken
-	running      bool
-	takenOver    bool
-	serverCopy   bool // the rounds know its disks by other names
-	haltError    error
+	quick      bool // the user accepts the change tracking as the only evidence
+	compared   bool // the disks are, or will be, compared with their copy while the VM still runs
+	incomplete bool // an earlier restore has not written everything
+	damaged    bool // an earlier restore has missed damage
+	saves      bool // an undo snapshot is taken
+	running    bool
+	takenOver  bool
+	serverCopy bool // the rounds know its disks by other names
+	haltError  error
 }
 
 func (q *request) situation() situation {
 	return situation{
-		compareFirst: q.CompareFirst,
-		incomplete:   q.plan.Guarded || q.record.Torn,
-		damaged:      len(q.damaged) > 0,
-		saves:        q.save,
-		running:      q.plan.Running,
-		takenOver:    q.record.Target.Returned,
-		haltError:    q.plan.HaltError,
-		serverCopy:   len(q.machine.source.Names) > 0,
+		quick:      q.Quick && !q.CompareFirst,
+		compared:   q.halts() && (q.DryRun || q.verified),
+		incomplete: q.plan.Guarded || q.record.Torn,
+		damaged:    len(q.damaged) > 0,
+		saves:      q.save,
+		running:    q.plan.Running,
+		takenOver:  q.record.Target.Returned,
+		haltError:  q.plan.HaltError,
+		serverCopy: len(q.machine.source.Names) > 0,
 	}
 }
 
@@ -39,22 +45,25 @@ func (s situation) whyNoBaseline() string {
 	switch {
 	case s.damaged:
 		return "an earlier restore has missed damage"
-	case s.compareFirst:
-		return "--compare-first asks for that"
 	case s.incomplete:
 		return "an earlier restore is not complete"
 	case s.serverCopy:
 		return "the VM is the copy of a physical server"
 	case !s.saves:
 		return "without an undo snapshot, their content is not known"
+	case !s.quick && !s.compared:
+		return notQuick
 	}
 
 	return ""
 }
 
-// verifiesRunning reports whether the VM is compared with its copy before it stops. Known damage is
-// not worth saving.
-func (s situation) verifiesRunning() bool { return s.running && s.compareFirst && !s.damaged }
+// verifiesRunning reports whether a VM that Weir can halt is first compared with its copy. The undo
+// snapshot then proves the content of the images, and the VM is off no longer than in a quick restore.
+func (s situation) verifiesRunning() bool {
+	s.compared = true
+	return !s.quick && s.whyNoBaseline() == ""
+}
 
 // fullReadNotes describes each pass over whole disks, with its reason and its duration. untracked
 // says why the next round needs one.
@@ -82,21 +91,26 @@ func (s situation) fullReadNotes(readings []vmrestore.Reading, untracked string)
 	const saving = "the undo snapshot reads the disks"
 	switch {
 	case !s.saves:
+	case s.compared && s.verifiesRunning():
+		note("the disks are compared", "still runs", total, notQuick)
 	case s.haltError != nil:
 		note(saving, "is off", total, s.haltError.Error())
 	case s.takenOver:
 		note(saving, "is off", total, "this gateway has not read them yet")
-	case s.verifiesRunning():
-		note(saving, "still runs", total, s.whyNoBaseline())
 	case s.running:
 		note(saving, "still runs", total, untracked)
 	default:
 		note(saving, "is off", total, untracked)
 	}
 
-	if skipped > 0 {
-		notes = append(notes, "if the storage itself may have damaged the disks, use --compare-first. With it, or if nothing has changed since the point, "+
-			"the whole disks are compared before the VM may start, which takes "+describe.ReadTime(skipped))
+	quick := s
+	quick.quick = true
+	switch {
+	case s.quick && skipped > 0:
+		notes = append(notes, "with --quick, the VM may start with damage that the storage or another program has caused. "+
+			"If nothing has changed since the point, the whole disks are compared first, which takes "+describe.ReadTime(skipped))
+	case !s.quick && quick.whyNoBaseline() == "" && slices.ContainsFunc(readings, func(r vmrestore.Reading) bool { return r.Gap == "" }):
+		notes = append(notes, "if you trust the storage, --quick postpones the comparison until the VM runs again")
 	}
 
 	return notes
@@ -114,5 +128,5 @@ func (s *Service) noteFullReads(ctx context.Context, q *request) error {
 }
 
 func (q *request) baselineAt(p vmrestore.Point) vmrestore.Baseline {
-	return vmrestore.Baseline{Point: p, Halted: q.halts(), Starts: q.Start}
+	return vmrestore.Baseline{Point: p, Halted: q.halts(), Starts: q.Start, Verified: q.verified && q.halts()}
 }

@@ -10,35 +10,23 @@ import (
 )
 
 func TestFullReadsAreAnnounced(t *testing.T) {
-	const hint = "use --compare-first"
+	const offer, risk = "--quick postpones", "may start with damage"
 	for name, c := range map[string]struct {
 		situation
 		gap, untracked string
 		want           []string // a part of each note
 	}{
-		"tracked":   {situation{saves: true, running: true}, "", "", []string{hint}},
-		"a device":  {situation{saves: true}, "no trace", "", []string{"disk vda is compared in full"}},
-		"restarted": {situation{saves: true, running: true}, "", "no bitmap", []string{"still runs", hint}},
-		"cannot halt": {situation{
-			saves:     true,
-			running:   true,
-			haltError: errors.New("on_reboot"),
-		}, "", "", []string{"on_reboot", hint}},
-		"taken over": {situation{saves: true, takenOver: true}, "", "", []string{"not read them yet", hint}},
-		"no undo":    {situation{}, "no trace", "no bitmap", []string{"without an undo"}},
-		"incomplete": {situation{incomplete: true}, "", "", []string{"not complete"}},
-		"compare first": {situation{
-			saves:        true,
-			running:      true,
-			compareFirst: true,
-		}, "", "", []string{"is off", "still runs"}},
-		"damaged": {situation{saves: true, running: true, damaged: true}, "", "", []string{"missed damage"}},
-		"as advised": {situation{
-			saves:        true,
-			running:      true,
-			damaged:      true,
-			compareFirst: true,
-		}, "", "", []string{"missed damage"}},
+		"running":     {situation{saves: true, running: true, compared: true}, "", "", []string{"compared in full while the VM still runs", offer}},
+		"off":         {situation{saves: true}, "", "", []string{"compared in full while the VM is off", offer}},
+		"cannot halt": {situation{saves: true, running: true, haltError: errors.New("on_reboot")}, "", "", []string{"is off", "on_reboot", offer}},
+		"no undo":     {situation{}, "no trace", "no bitmap", []string{"without an undo"}},
+		"incomplete":  {situation{incomplete: true}, "", "", []string{"not complete"}},
+		"damaged":     {situation{saves: true, running: true, compared: true, damaged: true}, "", "", []string{"missed damage"}},
+
+		"quick":             {situation{quick: true, saves: true, running: true, compared: true}, "", "", []string{risk}},
+		"quick, a device":   {situation{quick: true, saves: true}, "no trace", "", []string{"disk vda is compared in full"}},
+		"quick, restarted":  {situation{quick: true, saves: true, running: true}, "", "no bitmap", []string{"still runs", risk}},
+		"quick, taken over": {situation{quick: true, saves: true, takenOver: true}, "", "", []string{"not read them yet", risk}},
 	} {
 		got := c.fullReadNotes([]vmrestore.Reading{{Disk: "vda", Bytes: 1 << 40, Gap: c.gap}}, c.untracked)
 		if !slices.EqualFunc(got, c.want, strings.Contains) {

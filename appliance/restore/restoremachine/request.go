@@ -32,7 +32,8 @@ type request struct {
 
 	damaged     []string // the disks on which an earlier restore has missed damage
 	allowRounds func()   // ends the hold of the undo snapshot, and can be repeated
-	unverified  bool     // the comparison of the running VM for CompareFirst has failed
+	verified    bool     // the running VM was compared with its copy, and any difference was copied
+	unverified  bool     // that comparison has failed
 	adoptedFrom string   // the gateway from which the request takes the machine over
 }
 

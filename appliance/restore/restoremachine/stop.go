@@ -1,14 +1,17 @@
 package restoremachine
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -89,14 +92,30 @@ func (s *Service) catchUp(ctx context.Context, q *request, report func(api.Progr
 	defer s.expectEarlier(g, q.record)()
 
 	s.pause(ctx, q.record, 0)
-	if q.situation().verifiesRunning() { // the undo snapshot must not rely on the tracking either
-		result := g.Protector().Verify(ctx, g.Path.Volumes(), report)
-		q.unverified = result == nil || result.Error != ""
-	} else if err := g.Protector().CatchUp(ctx); err != nil {
-		return err
+	if q.situation().verifiesRunning() {
+		result := g.Protector().Verify(ctx, q.restoredVolumes(), report)
+		q.verified = result != nil && result.Error == ""
+		q.unverified = !q.verified
+	}
+	if !q.verified {
+		if err := g.Protector().CatchUp(ctx); err != nil {
+			return err
+		}
 	}
 
 	return s.awaitLastRound(ctx, g)
+}
+
+// restoredVolumes returns the copies of all disks except those that --only leaves out.
+func (q *request) restoredVolumes() []*intercept.Volume {
+	only := q.OnlyDisks()
+	return slices.DeleteFunc(slices.Clone(q.machine.group.Path.Volumes()), func(v *intercept.Volume) bool {
+		id := v.ID()
+		isNamed := func(d vmrestore.Disk) bool {
+			return slices.Contains(only, d.Name) && bytes.Equal(d.Volume.GetVolume(), id.UUID[:])
+		}
+		return len(only) > 0 && !slices.ContainsFunc(q.machine.point.Disks, isNamed)
+	})
 }
 
 // halt stops the VM, and saves its state with an incremental round. If it is interrupted, the

@@ -20,7 +20,14 @@ type Baseline struct {
 	Point
 	Halted bool // the round was that of Halt
 	Starts bool // the restore starts the VM, which keeps the change tracking of a device
+
+	// Verified is set if the images were compared in full while the VM ran, just before the round of
+	// Halt. Nothing is then left to compare afterwards.
+	Verified bool
 }
+
+// verified reports whether b, which may be nil, is Verified.
+func (b *Baseline) verified() bool { return b != nil && b.Verified }
 
 // volumeOf returns the volume of a disk, or nil.
 func (p Point) volumeOf(name string) *rpc.VolumeState {

@@ -178,7 +178,7 @@ func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, 
 	// missed.
 	idle := !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk && d.differs() })
 	for _, d := range j.disks {
-		if idle && d.assumed {
+		if idle && d.assumed && !opt.Baseline.verified() {
 			if err := j.compareWhole(ctx, d, opt); err != nil {
 				return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
 			}
@@ -455,7 +455,7 @@ func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result,
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
 		r.unshared[d.storage.Source] = !d.mayBeShared()
 
-		if d.assumed {
+		if d.assumed && !opt.Baseline.verified() {
 			r.Assumed = append(r.Assumed, d.Name)
 		}
 		if d.untracked {

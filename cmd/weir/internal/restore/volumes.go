@@ -20,7 +20,7 @@ import (
 )
 
 // machineFlags do not apply to attached volumes.
-var machineFlags = []string{"stop", "start", "only", "libvirt", "as", "dir", "disk", "compare-first", "salvage"}
+var machineFlags = []string{"stop", "start", "only", "libvirt", "as", "dir", "disk", "compare-first", "quick", "salvage"}
 
 // orVolumes returns the body of the command, which leaves every name to restoreMachine that is not
 // one of attached volumes or of a plan.
