@@ -37,6 +37,7 @@ type baseWriter struct {
 	preparingRedo bool // prepareRedo is running
 	readFailures  int  // consecutive attempts that failed with a read error while the disk was online
 
+	relief       relief
 	leavesOnly   bool  // the content of the layer is not kept
 	work, done   int64 // total and completed bytes to save and write for the layer
 	pacer        writebackPacer
@@ -73,6 +74,7 @@ func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 }
 
 func (d *baseWriter) end() {
+	d.relief = relief{}
 	stepPool.Put(d.stepScratch)
 	d.stepScratch = nil
 }
@@ -183,13 +185,16 @@ func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
 	data := false
 	for w := range windows(m, size) {
 		if slices.ContainsFunc(w.entries, func(e extent.Entry) bool { return !e.Zero() }) {
-			data = true
+			data = data || !d.relief.omits(b, w.off, min(w.end, size))
 		} else if err := d.window(b, w, size); err != nil {
 			return err
 		}
 	}
 
 	if !data {
+		return nil
+	}
+	if _, short := d.dir.lacksSpace(d.dir.reserveBytes / reserveKeptDivisor); d.relief.usesReserve && !short {
 		return nil
 	}
 	return d.dir.checkSpace()
@@ -287,8 +292,16 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 
 	d.evictor.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
+
+	// A block that is overwritten in part keeps its content, which a further attempt would read.
+	var covered int64
+	for _, e := range entries {
+		covered += int64(e.Len)
+	}
+	omitted := covered == int64(len(p)) && d.relief.omits(b, off, off+covered)
+
 	var err error
-	if zero || d.leavesOnly {
+	if zero || d.leavesOnly || omitted {
 		err = b.file.Punch(off, int64(len(p)))
 	} else {
 		_, err = b.file.WriteAt(p, off)

@@ -38,6 +38,7 @@ type destager struct {
 	evictedAt ident.Seq  // the commit after which content was last evicted; guarded by working
 
 	overflowing bool
+	hurried     ident.Seq // the layers up to here overflow, because their discards free a full disk
 	logMayGrow  bool      // the disk has space for a large batch; set by batchDelay
 	began       time.Time // when destaging of the current layer began
 	pace        hostLoad
@@ -116,12 +117,16 @@ func (d *destager) await() (oldest *layer, kept ident.Seq) {
 		changed := d.stacks.next()
 		held := d.recycle()
 		d.evict()
+		_, noSpace := d.log.Full()
+		if noSpace != nil {
+			d.hurryDiscards(0)
+		}
 		overflow, urgent := d.overflow()
 
 		// No change of the stacks announces the end of the following waits, so they need a timer.
 		// An overflow does not wait for a batch.
 		var again <-chan time.Time
-		if d.tendShadows() {
+		if d.tendShadows() || noSpace != nil {
 			again = time.After(d.retry)
 		}
 
@@ -222,7 +227,8 @@ func (d *destager) destage(oldest *layer, kept ident.Seq) error {
 	defer d.writer.end()
 
 	// The base must never hold a write that a crash could remove from the log.
-	if err := d.log.Sync(oldest.end); err != nil {
+	d.writer.relief = d.planRelief(oldest)
+	if err := d.log.Sync(d.writer.relief.syncEnd(oldest)); err != nil {
 		return err
 	}
 
@@ -335,6 +341,10 @@ func (d *destager) overflow() (on, urgent bool) {
 	// the writes.
 	fullSince, noSpace := d.log.Full()
 	if !fullSince.IsZero() && d.destagingFreesLog(noSpace) {
+		urgent = true
+	}
+
+	if d.stacks.current.Load().layers[0].first <= d.hurried {
 		urgent = true
 	}
 
@@ -476,6 +486,13 @@ func (s *spaceStatus) note(err error) (changed bool) {
 	changed = (err == nil) != (s.base == nil)
 	s.base = err
 	return changed
+}
+
+// isFull reports whether the last destage attempt has failed for lack of space.
+func (s *spaceStatus) isFull() bool {
+	s.Lock()
+	defer s.Unlock()
+	return s.base != nil
 }
 
 // noSpace returns the error text if the disk is full, and the time since which writes have been

@@ -35,7 +35,7 @@ func leftInDoubt(t *testing.T) (*Group, ident.Point) {
 
 // mergeOn completes merges as if they had begun before the commit was sent.
 func mergeOn(g *Group) {
-	for _, pick := range []func() []*layer{g.merger.cheapestPair, g.merger.oldestPair} {
+	for _, pick := range []func() []*layer{g.merger.cheapestPair, func() []*layer { return g.merger.pairAt(0) }} {
 		for pair := pick(); pair != nil; pair = pick() {
 			g.stacks.replace(pair, mergeLayers(pair))
 		}

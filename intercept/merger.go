@@ -73,25 +73,28 @@ func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.han
 
 // mergeOldestIf merges the two oldest layers for as long as nothing needs the state between them
 // and wanted returns true.
-func (m *merger) mergeOldestIf(wanted func(pair []*layer) bool) {
+func (m *merger) mergeOldestIf(wanted func(pair []*layer) bool) { m.mergeFromIf(0, wanted) }
+
+// mergeFromIf is mergeOldestIf for the layers from position i on.
+func (m *merger) mergeFromIf(i int, wanted func(pair []*layer) bool) {
 	m.Lock()
 	defer m.Unlock()
-	for pair := m.oldestPair(); pair != nil && wanted(pair); pair = m.oldestPair() {
+	for pair := m.pairAt(i); pair != nil && wanted(pair); pair = m.pairAt(i) {
 		m.stacks.replace(pair, mergeLayers(pair))
 	}
 }
 
-// oldestPair returns the two oldest layers if they may be merged, and otherwise nil.
-func (m *merger) oldestPair() []*layer {
+// pairAt returns the layers at the positions i and i+1 if they may be merged, and otherwise nil.
+func (m *merger) pairAt(i int) []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
 
 	layers := m.stacks.current.Load().layers
-	if len(layers) < 2 {
+	if len(layers) < i+2 {
 		return nil
 	}
 
-	a, b := layers[0], layers[1]
+	a, b := layers[i], layers[i+1]
 	if !a.complete.Load() || !b.complete.Load() || m.stacks.rounds.keepsEnd(a) || !m.mayJoin(a, b) {
 		return nil
 	}

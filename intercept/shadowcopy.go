@@ -100,7 +100,7 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 		d.done += workOf(e)
 
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
-		discarded := e.Zero() && int64(e.Len) >= largeDiscard
+		discarded := isLargeDiscard(e)
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
 			if e.Zero() { // zeroing does not change blocks that are already zero
 				data, err := sv.from.dataFrom(next*leaf.BlockSize, end*leaf.BlockSize)
