@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -199,6 +200,44 @@ func (c *catalog) awaitImage(b *base) error {
 			return fmt.Errorf("%w: its image, %s, does not hold everything that was written to it", ErrBusy, b.path)
 		}
 	}
+}
+
+// CompleteImages writes the log to the adopted images, whether or not it is committed, and returns
+// the volumes whose images still lack writes. It is for the last moment before Close, when no host
+// writes and nothing is replicated. It waits for at most Options.SpaceWait.
+//
+// Nothing is written ahead of its commit while a named point is unsent, because that could drop the
+// point.
+func (g *Group) CompleteImages() []*Volume {
+	behind := g.imagesBehind()
+	if len(behind) == 0 {
+		return nil
+	}
+
+	g.stacks.Lock()
+	unsentName := slices.ContainsFunc(g.stacks.current.Load().layers, func(l *layer) bool {
+		return l.name != "" && l.end > g.ledger.committedEnd()
+	})
+	g.stacks.Unlock()
+
+	if unsentName && g.ledger.replicating.Load() {
+		return behind
+	}
+
+	g.SetReplication(false)
+	_ = g.catalog.awaitImage(behind[0].base) // it waits for the whole log, and the result shows a failure
+	return g.imagesBehind()
+}
+
+// imagesBehind returns the adopted volumes that have writes in the log which are not destaged.
+func (g *Group) imagesBehind() (behind []*Volume) {
+	layers := g.stacks.current.Load().layers
+	for _, v := range g.Volumes() {
+		if v.Image() != "" && slices.ContainsFunc(layers, func(l *layer) bool { return l.volume(v.number) != nil }) {
+			behind = append(behind, v)
+		}
+	}
+	return behind
 }
 
 // deviceSuffix ends the name of the link that records which block device a volume has adopted. The

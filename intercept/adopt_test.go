@@ -592,3 +592,30 @@ func TestLaterFirstSyncStartsWithASmallPiece(t *testing.T) {
 		}
 	}
 }
+
+// Before a stop, an adopted image gets the writes that are not committed, and they are still sent
+// afterwards. An unsent snapshot takes precedence.
+func TestCompleteImages(t *testing.T) {
+	g := newShortGroup(t)
+	g.SetReplication(true)
+	g.catchUp()
+
+	mustWrite(t, g.v, 0, fill(2, 4096))
+	seal(t, g.Group, "unsent")
+	if behind := g.CompleteImages(); len(behind) != 1 || behind[0] != g.v {
+		t.Fatalf("with an unsent snapshot, %d images are named", len(behind))
+	}
+	g.catchUp()
+
+	mustWrite(t, g.v, 0, fill(3, 4096))
+	if behind := g.CompleteImages(); len(behind) > 0 {
+		t.Fatalf("%d images lack writes", len(behind))
+	}
+
+	got := make([]byte, 4096)
+	if err := g.v.base.readBlocks(got, 0); err != nil {
+		t.Fatal(err)
+	}
+	same(t, "the image", got, fill(3, 4096))
+	g.catchUp()
+}

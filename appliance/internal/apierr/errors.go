@@ -103,7 +103,8 @@ func FromVolume(err error) error {
 	switch {
 	case errors.Is(err, intercept.ErrImage): // its message already has advice
 	case errors.Is(err, intercept.ErrBusy):
-		return api.Advise(Wrap(err), "make the provider reachable, so that it can be committed, and try again")
+		return api.Advise(Wrap(err), "make the provider reachable, so that it can be committed, and try again; "+
+			"or stop the gateway, which writes everything to its adopted disks")
 	case errors.Is(err, intercept.ErrInUse):
 		return api.Advise(Wrap(err), "shut down or unmount whatever uses it, and try again")
 	case errors.Is(err, syscall.EFBIG):

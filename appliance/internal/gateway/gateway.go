@@ -126,6 +126,7 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 			groups[i], err = group.Recover(entry.Home, entry.Current().Opened)
 		}
 		if err == nil {
+			groups[i].CompleteAdoptedDisksAtStop(gw.life)
 			restoregroup.ReportLost(groups[i], lost)
 		}
 
