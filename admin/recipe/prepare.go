@@ -22,6 +22,11 @@ const LoginUnitPath = "/etc/systemd/system/weir-login@.service"
 //
 // The unit leaves a _netdev mount to systemd, which first stops the services that depend on it.
 // systemd takes any other mount for a local one, and would unmount it only after this unit.
+//
+// The mount table does not show all users of a disk: a container has its own copy of a mount. So
+// the unit also waits until each topmost device can be opened exclusively. Of the programs that
+// every host has, only wipefs tries that, when it is given an offset. It changes nothing with
+// --no-act, and no signature has the offset 1.
 const loginUnit = `[Unit]
 Description=Login to the Weir volume %i
 Wants=network-online.target
@@ -47,6 +52,11 @@ ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
       umount $$dir; \
     done; \
     sleep 1; \
+  done; \
+  disk=$$(echo /dev/disk/by-path/*-iscsi-%i-lun-0); \
+  for top in $$(lsblk -nrpo KNAME $$disk); do \
+    lsblk -nrpo PKNAME $$disk | grep -qx $$top && continue; \
+    while LC_ALL=C wipefs --no-act --offset 1 $$top 2>&1 | grep -q busy; do sleep 1; done; \
   done; \
   sync; \
   iscsiadm -m node -T %i --logout"`

@@ -117,8 +117,11 @@ func shareStepsBetweenVolumes(a *attachedHost) {
 
 func powerOffWithRemoteGateway(a *attachedHost) {
 	a.awaitMounts()
+	a.host.run(a.forEach("systemctl start contained@%[1]s; until [ -e /run/contained-%[1]s ]; do sleep 1; done"))
 	a.powerOffBusy("remote", func() {})
 	a.expectSaved("remote")
+	a.gateway.run(a.forEach(`weir snapshot export %[1]s@remote-%[1]s /root/image
+		debugfs -R "cat /contained" /root/image 2>/dev/null | grep -x remote; rm /root/image`))
 }
 
 // powerOffWithOwnGateway has no gateway to ask while the host is off. The kernel would report a

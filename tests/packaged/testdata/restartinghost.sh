@@ -21,6 +21,14 @@ After=remote-fs.target
 KillMode=mixed
 ExecStart=sh -c 'cd /mnt/%i; trap "sleep 15; cat /run/words >busy; exit" TERM; sleep infinity & wait'
 UNIT
+# contained@VOLUME is like busy@VOLUME, but slower, and has its own copy of the mount, as a container does.
+cat >etc/systemd/system/contained@.service <<'UNIT'
+[Unit]
+After=network-online.target
+[Service]
+KillMode=mixed
+ExecStart=unshare --mount --propagation private sh -c 'cd /mnt/%i; trap "sleep 35; cat /run/words >contained; exit" TERM; touch /run/contained-%i; sleep infinity & wait'
+UNIT
 cat >etc/systemd/system/dependent@.service <<'UNIT'
 [Unit]
 RequiresMountsFor=/mnt/%i
