@@ -37,9 +37,10 @@ const (
 // JournalPoint is a point that this node can assemble.
 type JournalPoint struct {
 	journal.Point
-	Estimate   time.Duration // of the assembly
-	Assembling bool
-	Sequel     journal.Sequel // of the point, or else of the point JournalQuery.Above
+	Estimate    time.Duration // of the assembly
+	Assembling  bool
+	GatewayTime int64          // Unix nanoseconds; 0 unless JournalQuery.Dated is set and the time is known
+	Sequel      journal.Sequel // of the point, or else of the point JournalQuery.Above
 }
 
 // FindInJournal returns the newest point of a group's journal that matches q. Its Number is 0 if
@@ -49,6 +50,9 @@ func (s *Set) FindInJournal(id ident.GroupID, q JournalQuery) (p JournalPoint, d
 		p.Point, deleted, err = s.journal.Find(id, q)
 		if err != nil {
 			return err
+		}
+		if q.Dated && p.Number != 0 {
+			p.GatewayTime = s.journal.GatewayTime(id, p.Point)
 		}
 		p.Sequel, err = s.journal.Sequel(id, max(p.Number, q.Above), q.Time)
 		return err

@@ -325,7 +325,7 @@ func (s pointSelector) assemble(ctx context.Context, search findings) (*rpc.Poin
 			return nil, s.assemblyError(found, fmt.Errorf("%w: the journal has lost it meanwhile", api.ErrConflict))
 		}
 
-		// For a point that is not stored, the leader may only have estimated the gateway's time.
+		// For a point that is not stored, a slow or older node leaves the gateway's time to an estimate.
 		if assembled := reply.GetAssembled(); assembled != nil && s.isTooNew(assembled) {
 			return nil, s.lateError(assembled)
 		} else if assembled != nil {

@@ -23,6 +23,7 @@ func (l local) find(_ context.Context, r *rpc.JournalRequest) (*rpc.FindInJourna
 		Time:    r.GetTime(),
 		Above:   r.GetAbove(),
 		Exclude: r.GetExclude(),
+		Dated:   true,
 	})
 
 	sequel := &rpc.Sequel{
@@ -40,6 +41,7 @@ func (l local) find(_ context.Context, r *rpc.JournalRequest) (*rpc.FindInJourna
 			ChangedBytes: uint64(p.Bytes),
 			EstimateMs:   p.Estimate.Milliseconds(),
 			Assembling:   p.Assembling,
+			GatewayTime:  p.GatewayTime,
 		}
 	}
 

@@ -195,7 +195,7 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	}
 
 	best, err := s.search(ctx, nodes, r)
-	if p := best.point; p != nil {
+	if p := best.point; p != nil && p.GetGatewayTime() == 0 { // an estimate, if the node has not read the commit
 		s.raft.Read(func(st *meta.State) { p.GatewayTime = st.PointsOf(group).GatewayTime(p.GetNumber(), p.GetTime()) })
 	}
 

@@ -15,6 +15,7 @@ type Query struct {
 	Time    int64    // the point is not after this time, in Unix nanoseconds
 	Above   uint64   // its number is higher
 	Exclude []uint64 // its number is none of these
+	Dated   bool     // the caller needs the point's GatewayTime too
 }
 
 // Point is a point that the node can assemble, or that it stores as a base.
@@ -102,6 +103,51 @@ func (j *Journal) reach(seg *segment, records []record) (p Point, blocked int, e
 	}
 
 	return p, 0, nil
+}
+
+// datingTimeMax limits GatewayTime, so that the leader gets its answer in time from a slow disk too.
+const datingTimeMax = time.Second
+
+// datedPoint is a result of GatewayTime.
+type datedPoint struct {
+	group       ident.GroupID
+	number      uint64
+	time        int64
+	gatewayTime int64
+}
+
+// GatewayTime returns the time of a point from Find by the gateway's clock, in Unix nanoseconds, or
+// 0 if it cannot be read now. Only the commit has that time, and each commit is stored as a delta of
+// the previous one, so all since the nearest stored point are read, without their packs.
+func (j *Journal) GatewayTime(id ident.GroupID, p Point) int64 {
+	if last := j.lastDated.Load(); last != nil && last.group == id && last.number == p.Number && last.time == p.Time {
+		return last.gatewayTime
+	}
+
+	stored, err := j.s.Index.Points.Before(id, p.Number+1)
+	if err != nil {
+		return 0
+	}
+	from, err := store.NewPoint(stored)
+	if err != nil {
+		return 0
+	}
+	replay, err := j.OpenReplay(from, p.Number)
+	if err != nil {
+		return 0
+	}
+	defer replay.Close()
+
+	commit, began := from.Decoded, time.Now()
+	for range replay.Point.Commits {
+		commit, _, err = replay.Next()
+		if err != nil || time.Since(began) > datingTimeMax {
+			return 0
+		}
+	}
+
+	j.lastDated.Store(&datedPoint{group: id, number: p.Number, time: p.Time, gatewayTime: commit.Time})
+	return commit.Time
 }
 
 // Sequel is what the journal knows about the time after a point. Its times are Unix nanoseconds,

@@ -50,6 +50,8 @@ type Journal struct {
 	damaged atomic.Int64 // points that were found damaged since the last Scrub
 	scratch atomic.Int64 // bytes of temporary files; see CountScratch
 
+	lastDated atomic.Pointer[datedPoint] // the last result of GatewayTime, which an assembly asks for at each poll
+
 	flushing sync.Mutex // keeps the tasks in order; taken before files
 	files    sync.Mutex // held while a file is changed; taken before mu
 
