@@ -48,10 +48,10 @@ func CheckHandOver(ctx context.Context, g *group.Group) error {
 	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.Cutover}), g.CheckReplicating(), c.checkOneCopy()); err != nil {
 		return err
 	}
-	if err := cmp.Or(g.CheckAccepted(ctx), c.covers(ctx, nil)); err != nil {
+	if err := c.covers(ctx, nil); err != nil {
 		return err
 	}
-	return cmp.Or(g.CheckDisksWhole(ctx), g.CheckHandover(ctx))
+	return cmp.Or(g.CheckAccepted(ctx), g.CheckDisksWhole(ctx), g.CheckHandover(ctx))
 }
 
 func (x *migration) startHandover(ctx context.Context) error {
