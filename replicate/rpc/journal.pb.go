@@ -160,7 +160,7 @@ type JournalPoint struct {
 	ChangedBytes  uint64                 `protobuf:"varint,3,opt,name=changed_bytes,json=changedBytes,proto3" json:"changed_bytes,omitempty"` // the changes that must be replayed
 	EstimateMs    int64                  `protobuf:"varint,4,opt,name=estimate_ms,json=estimateMs,proto3" json:"estimate_ms,omitempty"`       // how long the assembly takes
 	Assembling    bool                   `protobuf:"varint,5,opt,name=assembling,proto3" json:"assembling,omitempty"`                         // the node has begun
-	GatewayTime   int64                  `protobuf:"fixed64,6,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`   // as in PointInfo; only in the leader's FindInJournalReply
+	GatewayTime   int64                  `protobuf:"fixed64,6,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`   // as in PointInfo; only in FindInJournalReply; if a node sends 0, the leader estimates it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
