@@ -4,5 +4,6 @@
 //
 // A Daemon is a weir process with its own data directory and free ports. It is ready once its admin
 // port reports so, and is stopped or killed by its process ID. A Mount is a kernel file system on
-// an NBD export, attached through nbdfuse and a loop device.
+// an NBD export, attached through nbdfuse and a loop device. A Network is a set of machines in
+// network namespaces, and a Line is a slow or bad link to one of them.
 package harness
