@@ -25,6 +25,7 @@ done
 sed 's,weir/gateway,&2,g; s,^Description=.*,& for the second role of a host,' "$here/units/weir-gateway.service" >"$tree/lib/systemd/system/weir-gateway2.service"
 install -D -m 644 "$here/units/weir.sysusers" "$tree/usr/lib/sysusers.d/weir.conf"
 install -D -m 644 "$here/units/60-weir.conf" "$tree/usr/lib/sysctl.d/60-weir.conf"
+install -D -m 644 "$here/units/weir.modules" "$tree/usr/lib/modules-load.d/weir.conf"
 install -D -m 644 "$here/deb/lintian-overrides" "$tree/usr/share/lintian/overrides/weir"
 
 doc=$tree/usr/share/doc/weir man=$tree/usr/share/man/man1

@@ -9,12 +9,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/weirstor/weir/replicate/dial"
 	"github.com/weirstor/weir/target/textfile"
 )
 
@@ -100,6 +103,8 @@ func (s *s3) inRegion(call func(*minio.Client) error) error {
 	return call(s.now.Load().Client)
 }
 
+const connectTimeout = 30 * time.Second
+
 func transport(opt S3Options) (*http.Transport, error) {
 	t, err := minio.DefaultTransport(opt.Address.TLS)
 	if err != nil {
@@ -108,6 +113,12 @@ func transport(opt S3Options) (*http.Transport, error) {
 
 	t.ResponseHeaderTimeout = 0 // withStallTimeout enforces the timeout
 	t.MaxIdleConnsPerHost = 16
+	t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		return dial.Direct(ctx, addr)
+	}
+
 	if opt.CAFile == "" {
 		return t, nil
 	}

@@ -36,7 +36,7 @@ func TCP(ctx context.Context, addr string) (net.Conn, error) {
 	case err != nil:
 		return nil, fmt.Errorf("HTTPS_PROXY: %w", err)
 	case proxy == nil:
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return Direct(ctx, addr)
 	}
 	conn, err := tunnel(ctx, proxy, addr)
 	return conn, Explain(addr, err)
@@ -49,7 +49,11 @@ func TLS(ctx context.Context, addr string, conf *tls.Config) (*tls.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	conn, err := handshake(ctx, raw, conf)
+	if err != nil && lostGreeting(raw) {
+		return TLS(ctx, addr, conf) // with small segments, which are not retried
+	}
 	return conn, Explain(addr, err)
 }
 
@@ -102,7 +106,7 @@ func connectToProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
 	}
 
 	addr := net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), proxy.Scheme))
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := Direct(ctx, addr)
 	if err != nil || proxy.Scheme == "http" {
 		return raw, err
 	}

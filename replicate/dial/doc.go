@@ -5,4 +5,9 @@
 // the address, the connection is a tunnel through that web proxy (RFC 9110, section 9.3.6), which
 // resolves the name. Loopback addresses are never proxied. An error names the proxy if one was
 // used.
+//
+// Each connection adapts to its path, without a setting or a capability. It keeps the kernel's queue
+// short (socket.go), uses BBR if packets are lost at random or the path has a deep queue
+// (congestion.go), and uses small segments if large ones are dropped (segments.go). Accepted and
+// Direct do the same for a node's end of a connection, and for the connections to a bucket.
 package dial
