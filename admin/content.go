@@ -168,8 +168,11 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 		return err
 	}
 
+	content := NewContentReader(ctx, c, off, n)
+	defer content.Close()
+
 	buf := make([]byte, min(n, contentStep))
-	if err := c.ReadAt(buf, off); err != nil { // before the response starts, so that the client learns why
+	if _, err := io.ReadFull(content, buf); err != nil { // before the response starts, so that the client learns why
 		return err
 	}
 	if file != "" {
@@ -183,9 +186,12 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 	for start, end := off, off+n; off < end && ctx.Err() == nil; {
 		p := buf[:min(end-off, contentStep)]
 		if off > start {
-			err = c.ReadAt(p, off)
+			_, err = io.ReadFull(content, p)
 		}
 
+		if ctx.Err() != nil {
+			return nil // the client has disconnected
+		}
 		if err != nil {
 			log.Warn("cannot read the content of a recovery point", "file", file, "offset", off, "err", err)
 			panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error

@@ -1,7 +1,6 @@
 package points
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -147,44 +146,5 @@ func (c contentSource) Ranges(ctx context.Context, off int64) ([]export.Range, i
 
 // Content implements export.Source.
 func (c contentSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
-	return &contentReader{ctx: ctx, from: c.from, off: off, end: off + n}, nil
+	return admin.NewContentReader(ctx, c.from, off, n), nil
 }
-
-// contentReader reads a range in steps of contentStep.
-type contentReader struct {
-	ctx      context.Context
-	from     admin.Content
-	off, end int64
-	buf      []byte
-	left     bytes.Reader // the unread part of buf
-}
-
-const contentStep = 1 << 20
-
-// Read implements io.Reader.
-func (r *contentReader) Read(p []byte) (int, error) {
-	if r.left.Len() == 0 {
-		if r.off >= r.end {
-			return 0, io.EOF
-		}
-		if err := r.ctx.Err(); err != nil {
-			return 0, err
-		}
-
-		n := min(r.end-r.off, contentStep)
-		if r.buf == nil {
-			r.buf = make([]byte, n)
-		}
-		if err := r.from.ReadAt(r.buf[:n], r.off); err != nil {
-			return 0, err
-		}
-
-		r.off += n
-		r.left.Reset(r.buf[:n])
-	}
-
-	return r.left.Read(p)
-}
-
-// Close implements io.Closer.
-func (r *contentReader) Close() error { return nil }
