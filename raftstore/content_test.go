@@ -108,7 +108,7 @@ func (w *writer) epoch(name string) ident.Point {
 
 // read returns the volume's content at a point, as served by one node.
 func (w *writer) read(n *Node, p ident.Point) ([]byte, error) {
-	cc, err := rpc.DialNode(n.Address(), n.opt.TLS, nil)
+	cc, err := rpc.DialNode(n.Address(), n.opt.TLS)
 	if err != nil {
 		w.t.Fatal(err)
 	}

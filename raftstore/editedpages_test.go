@@ -2,7 +2,7 @@ package raftstore
 
 import (
 	"bytes"
-	"maps"
+	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -44,18 +44,9 @@ func newVMGateway(t *testing.T) *vmGateway {
 		rnd:  rand.New(rand.NewPCG(testenv.Seed(t), 0)),
 	}
 
-	traffic := new(rpc.Traffic)
-	traffic.SetScheduler(func(conn, socket net.Conn) net.Conn {
-		if g.socket.Swap(socket) != nil {
-			t.Error("the gateway has opened a second connection, so its bytes cannot be counted")
-		}
-		return conn
-	})
-
 	client, err := rpc.Dial(rpc.ClientOptions{
-		Addresses: slices.Collect(maps.Values(g.c.addrs)),
+		Addresses: []string{g.relay(g.c.addrs["n1"])},
 		TLS:       g.c.ca.Issue("gateway", "gw"),
-		Traffic:   traffic,
 	})
 	g.must(err)
 	g.remote = replicate.NewRemote(client)
@@ -67,6 +58,29 @@ func newVMGateway(t *testing.T) *vmGateway {
 	g.Seal()
 	g.verify()
 	return g
+}
+
+// relay forwards one connection to the node, and records its socket. It returns its own address.
+func (g *vmGateway) relay(node string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	g.must(err)
+	out, err := net.Dial("tcp", node)
+	g.must(err)
+	g.t.Cleanup(func() { _, _ = listener.Close(), out.Close() })
+
+	go func() {
+		in, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		defer func() { _ = in.Close() }()
+
+		g.socket.Store(in)
+		go func() { _, _ = io.Copy(out, in) }()
+		_, _ = io.Copy(in, out)
+	}()
+
+	return listener.Addr().String()
 }
 
 func (g *vmGateway) must(err error) {

@@ -13,7 +13,7 @@ import (
 
 // explain asks one node what a point changed.
 func (w *writer) explain(n *Node, q *rpc.ExplainPointRequest) (*rpc.ExplainPointReply, error) {
-	cc, err := rpc.DialNode(n.Address(), n.opt.TLS, nil)
+	cc, err := rpc.DialNode(n.Address(), n.opt.TLS)
 	if err != nil {
 		w.t.Fatal(err)
 	}

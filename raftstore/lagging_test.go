@@ -151,7 +151,7 @@ func TestDiskOfLaggingNode(t *testing.T) {
 
 	open()
 
-	cc, err := rpc.DialNode(c.nodes[lagging].Address(), c.nodes[lagging].opt.TLS, nil)
+	cc, err := rpc.DialNode(c.nodes[lagging].Address(), c.nodes[lagging].opt.TLS)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -450,7 +450,7 @@ func TestRandomBytes(t *testing.T) {
 func TestPanicIsContained(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes["n1"]
-	cc, err := rpc.DialNode(n.Address(), n.opt.TLS, nil)
+	cc, err := rpc.DialNode(n.Address(), n.opt.TLS)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,6 @@
 package replicate
 
 import (
-	"net"
-
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/fair"
 )
@@ -32,8 +30,6 @@ func (s *share) setImportant(important bool) {
 	}
 }
 
-// Schedule wraps one of the group's connections to the provider, so that important epochs overtake
-// the bulk data of the Pool's other groups. It is an rpc.Scheduler.
-func (s *Shipper) Schedule(conn, socket net.Conn) net.Conn {
-	return s.share.pool.sockets.Wrap(conn, socket, s.share.link, s.share.limited)
-}
+// Important reports whether the epoch that is being sent overtakes the bulk data of the Pool's other
+// groups. It is safe for concurrent use.
+func (s *Shipper) Important() bool { return s.share.link.Favoured() }

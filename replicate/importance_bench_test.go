@@ -59,6 +59,7 @@ func (p linkProvider) Commit(ctx context.Context, term uint64, c *chain.Commit, 
 type linkBench struct {
 	*testing.B
 	pool       *Pool
+	line       rpc.Line
 	limit      rpc.Limit
 	address    string
 	tls        *tls.Config
@@ -91,9 +92,9 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 	_, err = g.CreateVolume(spec)
 	b.must(err)
 	traffic := new(rpc.Traffic)
-	traffic.Common.Store(&b.limit)
+	traffic.SetCommon(&b.limit)
 	b.traffic = append(b.traffic, traffic)
-	client, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{b.address}, TLS: b.tls, Traffic: traffic})
+	client, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{b.address}, TLS: b.tls, Traffic: traffic, Line: &b.line})
 	b.must(err)
 
 	s := NewShipper(Options{
@@ -101,6 +102,7 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 		Provider: linkProvider{newStore(), NewRemote(client)},
 		Pool:     b.pool,
 		Carried:  traffic.Delivered,
+		Waiting:  traffic.Waiting,
 		Logger:   slog.New(slog.DiscardHandler),
 	})
 
@@ -108,7 +110,7 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 		s.important = func([]intercept.EpochVolume) bool { return false }
 	}
 
-	traffic.SetScheduler(s.Schedule)
+	traffic.SetImportance(s.Important)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(b.Context()) })
 

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/fair"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
 )
@@ -45,30 +46,35 @@ type uploader struct {
 	perSecond          uint32 // bytes of each second's epoch; 0: the group has an endless backlog
 
 	socket  slowSocket
-	conn    chan net.Conn // holds the connection while no upload writes to it
-	slowest time.Duration // from the seal of an epoch until it is uploaded
+	writing chan struct{}   // has an element while an upload writes to the socket
+	conn    func() net.Conn // the socket, scheduled as important or as bulk data
+	slowest time.Duration   // from the seal of an epoch until it is uploaded
 }
 
 var writeBuffer [256 << 10]byte
 
 func (u *uploader) PutPack(ctx context.Context, _ ident.GroupID, _ uint64, p pack.Pack) error {
 	for left := int(p.Size); left > 0 && ctx.Err() == nil; left -= len(writeBuffer) {
-		conn := <-u.conn
-		_, _ = conn.Write(writeBuffer[:min(left, len(writeBuffer))]) // never fails
-		u.conn <- conn
+		u.writing <- struct{}{}
+		_, _ = u.conn().Write(writeBuffer[:min(left, len(writeBuffer))]) // never fails
+		<-u.writing
 	}
 	return ctx.Err()
 }
 
-func (u *uploader) run(ctx context.Context, pool *Pool, packBytes uint32) {
+func (u *uploader) run(ctx context.Context, pool *Pool, order *fair.Link, packBytes uint32) {
 	s := &Shipper{share: newShare(Options{Pool: pool, Limited: func() bool { return u.limited }}, stages.NewMeter(time.Now))}
 	for _, f := range s.share.all() {
 		f.SetWeight(u.weight)
 	}
 
 	s.share.setImportant(u.important)
-	u.conn = make(chan net.Conn, 1)
-	u.conn <- s.Schedule(&u.socket, nil)
+	u.writing = make(chan struct{}, 1)
+	conns := map[bool]net.Conn{
+		true:  order.Wrap(&u.socket, true, s.share.limited),
+		false: order.Wrap(&u.socket, false, s.share.limited),
+	}
+	u.conn = func() net.Conn { return conns[s.Important()] }
 
 	piece := func(out *outbox, size uint32) error {
 		free, err := s.share.buffers.Take(ctx, int64(size), false)
@@ -98,10 +104,11 @@ func shareLink(t *testing.T, packBytes uint32, groups ...*uploader) (used []floa
 		defer cancel()
 
 		pool, link := NewPool(PoolOptions{MemoryBytes: poolBytesMin}), make(chan struct{}, 1)
+		var order fair.Link
 		var all sync.WaitGroup
 		for _, u := range groups {
 			u.socket.link = link
-			all.Go(func() { u.run(ctx, pool, packBytes) })
+			all.Go(func() { u.run(ctx, pool, &order, packBytes) })
 			synctest.Wait()
 		}
 

@@ -31,7 +31,6 @@ type Pool struct {
 	buffers *fair.Queue // one slot is the memory for one piece
 	workers *fair.Queue // one slot is one CPU
 	link    *fair.Queue // one slot is one pack in flight
-	sockets fair.Link   // orders the bytes of those packs
 	width   int         // maximum number of concurrent pieces of one group
 	puts    int         // maximum number of packs in flight, for one group as for all
 	indexes *indexBudget

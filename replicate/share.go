@@ -15,7 +15,7 @@ const (
 	// piece, because a flush may be waiting for it.
 	smallPieceBytes = 1 << 20
 
-	// stallTime is how long a group keeps its link slots while none of its bytes get through.
+	// stallTime is how long a group keeps its link slots while it neither sends nor queues.
 	stallTime = time.Second
 )
 
@@ -29,6 +29,7 @@ type share struct {
 
 	pool      *Pool
 	limited   func() bool
+	waiting   func() bool
 	linkBytes func() int64 // nil: not known
 	stages    *stages.Meter
 }
@@ -37,9 +38,23 @@ var _ codec.WorkerPool = (*share)(nil)
 
 func newShare(opt Options, m *stages.Meter) *share {
 	p := opt.Pool
-	s := &share{p.buffers.Share(), p.workers.Share(), p.link.Share(), p, opt.Limited, opt.Carried, m}
+	never := func() bool { return false }
+	s := &share{
+		buffers:   p.buffers.Share(),
+		workers:   p.workers.Share(),
+		link:      p.link.Share(),
+		pool:      p,
+		limited:   opt.Limited,
+		waiting:   opt.Waiting,
+		linkBytes: opt.Carried,
+		stages:    m,
+	}
+
 	if s.limited == nil {
-		s.limited = func() bool { return false }
+		s.limited = never
+	}
+	if s.waiting == nil {
+		s.waiting = never
 	}
 	return s
 }
@@ -124,7 +139,8 @@ func (s *share) waitForLink(answered <-chan struct{}) {
 		case <-time.After(stallTime):
 		}
 		now := s.linkBytes()
-		if now <= before || s.limited() {
+		onLink := now > before || s.waiting()
+		if !onLink || s.limited() {
 			return
 		}
 		before = now

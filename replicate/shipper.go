@@ -45,6 +45,7 @@ type Options struct {
 	Weight  int          // the group's weight in the Pool; 0: 100
 	SendAll bool         // disables deduplication against blocks that the provider stores
 	Carried func() int64 // returns the total bytes delivered to the provider; nil: unknown
+	Waiting func() bool  // reports whether a request of the group is queued for the link; nil: never
 
 	// Limited reports whether the group's own bandwidth limit, not the link, is the bottleneck. If
 	// it is nil, the limit never is.

@@ -117,7 +117,7 @@ func (re *Discovery) announceAll() {
 }
 
 func (re *Discovery) announce(ctx context.Context, addr string) error {
-	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
+	cc, err := rpc.DialNode(addr, re.raft.opt.TLS)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (re *Discovery) NoteRemoved(addr string) {
 // that does not include this node. The latter does not count for a node that has never been a
 // member and is waiting to join.
 func (re *Discovery) rejectedBy(ctx context.Context, addr string) bool {
-	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
+	cc, err := rpc.DialNode(addr, re.raft.opt.TLS)
 	if err != nil {
 		return false
 	}

@@ -39,7 +39,7 @@ func (p *Peers) To(addr string) (*grpc.ClientConn, error) {
 		return cc, nil
 	}
 
-	cc, err := rpc.DialNode(addr, p.conf, nil)
+	cc, err := rpc.DialNode(addr, p.conf)
 	if err == nil {
 		p.conns[addr] = cc
 	}

@@ -14,6 +14,9 @@ import (
 
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/dial"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -106,6 +109,8 @@ func (p *Port) accept() {
 			continue
 		}
 
+		_ = target.WatchPeer(conn, rpc.SilenceMax) // after a failure, the pings still find a dead peer
+		conn = dial.Accepted(conn)
 		done := p.handshakes.begin(conn)
 		p.wg.Add(1)
 

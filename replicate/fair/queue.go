@@ -68,10 +68,11 @@ func (s *Share) SetImportant(important bool) {
 	s.important = important
 }
 
-func (s *Share) rank() (weight float64, important bool) {
+// Favoured reports whether the group's work goes before bulk data at present.
+func (s *Share) Favoured() bool {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	return s.weight, s.important
+	return s.favouredLocked(s.queue.bulkWeightLocked())
 }
 
 // Charge adds a cost that was not yet known when the turn was taken.

@@ -100,9 +100,11 @@ func (c *Client) addFallbackLocked(addr string) {
 	if c.mu.heard = append(c.mu.heard, addr); len(c.mu.heard) > fallbackAddressesMax {
 		gone := c.mu.heard[0]
 		c.mu.heard = c.mu.heard[1:]
-		if cc := c.mu.conns[gone]; cc != nil && !slices.Contains(c.addressesLocked(), gone) {
-			delete(c.mu.conns, gone)
-			_ = cc.Close() // calls in flight fail and are retried on another node
+		for key, l := range c.mu.lanes {
+			if key.addr == gone && !slices.Contains(c.addressesLocked(), gone) {
+				delete(c.mu.lanes, key)
+				_ = c.opt.Line.release(l) // calls in flight fail and are retried on another node
+			}
 		}
 	}
 }

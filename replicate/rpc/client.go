@@ -1,20 +1,17 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
-	redial "google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -28,7 +25,8 @@ var _ grpc.ClientConnInterface = (*Client)(nil)
 type ClientOptions struct {
 	Addresses []string    // HOST:PORT of one or more nodes; more are added from replies and by AddFallback
 	TLS       *tls.Config // mutual TLS: the caller's certificate and the cluster's CA
-	Traffic   *Traffic    // counts the bytes of all connections; nil: not counted
+	Traffic   *Traffic    // counts and limits the calls; nil: neither
+	Line      *Line       // shared with other Clients, which must have the same TLS; nil: a private Line
 }
 
 // Client sends each call to a node that can answer it. It starts with any known address and follows
@@ -45,17 +43,17 @@ type Client struct {
 
 	probeAfter time.Duration // time without a reply after which a node is probed; probeAfter
 	dial       dialer
-	sockets    sync.Map // the newest net.Conn to each address
+
+	closed     context.Context // ends with Close
+	markClosed context.CancelFunc
 
 	mu struct {
 		sync.Mutex
-		conns     map[string]*grpc.ClientConn
-		watches   map[string]*prober
-		latest    []string // the address book: node addresses that the cluster reported last
-		digest    string   // digest of latest
-		heard     []string // fallback addresses from other sources, oldest first
-		preferred string   // the node that answered last
-		closed    bool
+		lanes     map[laneKey]*lane // acquired from the Line
+		latest    []string          // the address book: node addresses that the cluster reported last
+		digest    string            // digest of latest
+		heard     []string          // fallback addresses from other sources, oldest first
+		preferred string            // the node that answered last
 	}
 }
 
@@ -75,50 +73,27 @@ func Dial(opt ClientOptions) (*Client, error) {
 	}
 
 	c := &Client{opt: opt, probeAfter: probeAfter, dial: dial.TCP}
-	c.mu.conns = make(map[string]*grpc.ClientConn)
-	c.mu.watches = make(map[string]*prober)
+	c.closed, c.markClosed = context.WithCancel(context.Background())
+	c.mu.lanes = make(map[laneKey]*lane)
+	c.opt.Line = cmp.Or(opt.Line, new(Line))
 	c.opt.Addresses = slices.Clone(opt.Addresses)
 	c.mu.preferred = opt.Addresses[0]
 	c.mu.digest = digest(nil)
 	return c, nil
 }
 
-// dialer opens a connection to HOST:PORT.
-type dialer func(ctx context.Context, addr string) (net.Conn, error)
-
-// openSocket is c.dial, and records the socket for Close.
-func (c *Client) openSocket(ctx context.Context, addr string) (net.Conn, error) {
-	socket, err := c.dial(ctx, addr)
-	if err == nil {
-		c.sockets.Store(addr, socket)
-	}
-	return socket, err
-}
-
-// closeGrace is how long Close waits for an orderly end of the connections. gRPC would wait five
-// seconds for each socket whose buffer is full, and the hosts of a gateway that restarts or hands
-// over would wait too.
-const closeGrace = 100 * time.Millisecond
-
-// Close closes all connections. Calls in flight fail.
+// Close closes the connections that no other Client uses. Calls in flight fail.
 func (c *Client) Close() error {
-	abort := time.AfterFunc(closeGrace, func() {
-		for _, socket := range c.sockets.Range {
-			_ = socket.(net.Conn).Close() // gRPC may have closed it
-		}
-	})
-	defer abort.Stop()
-
+	c.markClosed()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	c.mu.closed = true
 	var errs []error
-	for _, cc := range c.mu.conns {
-		errs = append(errs, cc.Close())
+	for _, l := range c.mu.lanes {
+		errs = append(errs, c.opt.Line.release(l))
 	}
 
-	clear(c.mu.conns)
+	clear(c.mu.lanes)
 	return errors.Join(errs...)
 }
 
@@ -176,13 +151,11 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			continue
 		}
 
-		cc, err := c.conn(addr)
-		if err != nil {
-			return err
-		}
-
 		*trailer = nil
-		err = c.callNode(ctx, addr, cc, method, args, reply, opts)
+		err := c.callNode(ctx, addr, method, args, reply, opts)
+		for errors.Is(err, errRerouted) {
+			err = c.callNode(ctx, addr, method, args, reply, opts)
+		}
 		tried[addr] = err
 		c.updateAddressBook(*trailer)
 
@@ -252,8 +225,8 @@ func (c *Client) connectAhead(addr string) {
 		return
 	}
 	for _, a := range c.Addresses() {
-		if cc, err := c.conn(a); err == nil {
-			cc.Connect()
+		if l, err := c.lane(c.opt.Traffic.laneFor(a, 0)); err == nil {
+			l.cc.Connect()
 		}
 	}
 }
@@ -264,77 +237,22 @@ func (c *Client) prefer(addr string) {
 	c.mu.preferred = addr
 }
 
-func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
+func (c *Client) lane(key laneKey) (*lane, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.mu.closed {
+	if c.closed.Err() != nil {
 		return nil, status.Error(codes.Canceled, "client is closed")
 	}
-	if cc := c.mu.conns[addr]; cc != nil {
-		return cc, nil
+	if l := c.mu.lanes[key]; l != nil {
+		return l, nil
 	}
 
-	cc, err := dialNode(addr, c.opt.TLS, c.opt.Traffic, c.openSocket)
+	l, err := c.opt.Line.acquire(key, c)
 	if err != nil {
 		return nil, err
 	}
 
-	c.mu.conns[addr] = cc
-	return cc, nil
-}
-
-// DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive
-// settings that all connections between gateways and providers use. The connection is dropped if
-// the peer is unresponsive for 20 s.
-func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn, error) {
-	return dialNode(addr, conf, traffic, dial.TCP)
-}
-
-func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*grpc.ClientConn, error) {
-	var creds credentials.TransportCredentials = explained{credentials.NewTLS(conf), addr}
-	if traffic != nil {
-		creds = counted{creds, traffic}
-	}
-
-	return grpc.NewClient("passthrough:///"+addr,
-		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(open), grpc.WithNoProxy(),
-		grpc.WithUnaryInterceptor((&nodeRelease{node: "the node at " + addr}).intercept),
-		grpc.WithDefaultCallOptions(
-			grpc.ForceCodecV2(Codec()),
-			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
-			grpc.MaxCallSendMsgSize(MaxMessageBytes)),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: redial.Config{
-				BaseDelay:  retryDelayMin,
-				Multiplier: 1.6,
-				Jitter:     0.2,
-				MaxDelay:   retryDelayMax,
-			},
-			MinConnectTimeout: 5 * time.Second,
-		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
-		grpc.WithInitialWindowSize(4<<20), grpc.WithInitialConnWindowSize(16<<20),
-		grpc.WithWriteBufferSize(256<<10), grpc.WithReadBufferSize(256<<10),
-	)
-}
-
-// explained wraps transport credentials so that a failed handshake names the web proxy that the
-// connection went through, and so that the TLS records of one write are sent together.
-type explained struct {
-	credentials.TransportCredentials
-	addr string
-}
-
-func (e explained) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	below := &dial.Joiner{Conn: raw}
-	conn, info, err := e.TransportCredentials.ClientHandshake(ctx, host, below)
-	if err != nil {
-		return nil, nil, dial.Explain(e.addr, err)
-	}
-	return below.Above(conn), info, nil
-}
-
-func (e explained) Clone() credentials.TransportCredentials {
-	return explained{e.TransportCredentials.Clone(), e.addr}
+	c.mu.lanes[key] = l
+	return l, nil
 }

@@ -35,20 +35,20 @@ func (s fullSocket) Close() error {
 func TestCloseWithFullSocket(t *testing.T) {
 	nodes, _, conf := startNodes(t, 1)
 	var traffic Traffic
+	var used atomic.Pointer[lane]
 	var full, beforeGRPC atomic.Bool
 	c := dialNodes(t, conf, &traffic, nodes[0].address)
 	c.dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := dial.TCP(ctx, addr)
 		closed := make(chan struct{})
 		return fullSocket{conn, &full, closed, sync.OnceFunc(func() {
-			for range traffic.open.Range { // a connection that gRPC closes leaves this set first
-				beforeGRPC.Store(true)
-			}
+			beforeGRPC.Store(used.Load().conn.Load() != nil) // gRPC's Close clears the field first
 			close(closed)
 		})}, err
 	}
 
 	askLeader(t, c)
+	used.Store(c.mu.lanes[traffic.laneFor(nodes[0].address, 0)])
 	full.Store(true)
 	if err := c.Close(); err != nil || !beforeGRPC.Load() {
 		t.Errorf("Close has waited for gRPC's timeout; error: %v", err)

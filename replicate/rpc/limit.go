@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"math"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 // Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic
 // counts them. The zero value is unlimited. It is safe for concurrent use.
 type Limit struct {
+	queue sync.Mutex // held by the write whose turn it is, so that no connection starves
+
 	mu        sync.Mutex
 	rate      float64 // bytes per second; 0: no limit
 	bucket    *rate.Limiter
@@ -44,7 +47,7 @@ func (l *Limit) Set(bytesPerSecond float64) {
 	}
 }
 
-// take deducts n bytes if the bucket holds a whole slice. Otherwise it returns the time to wait,
+// take deducts n bytes if the bucket holds them. Otherwise it returns the time to wait,
 // and a channel that is closed if the rate changes.
 func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan struct{}) {
 	l.mu.Lock()
@@ -54,7 +57,7 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 		return 0, nil
 	}
 
-	missing := limitSlice - l.bucket.TokensAt(now)
+	missing := float64(n) - l.bucket.TokensAt(now)
 	if missing <= 0 {
 		l.bucket.ReserveN(now, n)
 		return 0, nil
@@ -64,7 +67,7 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 		l.changed = make(chan struct{})
 	}
 
-	wait = time.Duration(missing / l.rate * float64(time.Second))
+	wait = time.Duration(math.Ceil(missing / l.rate * float64(time.Second)))
 	l.heldUntil = now.Add(wait)
 	return wait, l.changed
 }
@@ -84,6 +87,9 @@ func (t *Traffic) Throttled() bool {
 
 // wait blocks until n bytes may be sent. It returns false if ended is closed first.
 func (l *Limit) wait(n int, ended <-chan struct{}) bool {
+	l.queue.Lock()
+	defer l.queue.Unlock()
+
 	for {
 		d, changed := l.take(n, time.Now())
 		if d <= 0 {

@@ -45,11 +45,12 @@ func TestLimitChanges(t *testing.T) {
 	var traffic Traffic
 	traffic.Limit.Set(1)
 
-	pipe := func() (*countedConn, chan error) {
+	pipe := func() (*laneConn, chan error) {
 		a, b := net.Pipe()
 		t.Cleanup(func() { _ = b.Close() })
 		go func() { _, _ = io.Copy(io.Discard, b) }()
-		c := &countedConn{Conn: a, traffic: &traffic, ended: make(chan struct{})}
+		l := &lane{laneKey: traffic.laneFor("", 0), admission: admission{latest: &traffic}}
+		c := &laneConn{Conn: a, lane: l, ended: make(chan struct{})}
 		done := make(chan error, 1)
 		go func() {
 			_, err := c.Write(make([]byte, 3*limitSlice))

@@ -21,26 +21,37 @@ const (
 	probeTimeout = 3 * time.Second
 )
 
-// callNode makes one call to the node at addr. It waits for a slow node as long as the node answers
-// any call, because it may be storing much data over a slow link. If the node answers nothing and
-// another node claims to lead, ask returns a NotLeader that points to that leader. The node's
-// process has then stalled or its network path is cut, which TCP would take much longer to detect.
-func (c *Client) callNode(ctx context.Context, addr string, cc *grpc.ClientConn, method string, args, reply any, opts []grpc.CallOption) error {
+// errSilent is the RetryReason of calls that wait for a node from which nothing arrives.
+var errSilent = status.Error(codes.Unavailable, "i/o timeout")
+
+// callNode makes one call to the node at addr. It waits for a slow node as long as anything arrives
+// from the node, because it may be storing much data over a slow link. If nothing does and another
+// node claims to lead, callNode returns a NotLeader that points to that leader. The node's process
+// has then stalled or its network path is cut, which TCP would take much longer to detect.
+func (c *Client) callNode(ctx context.Context, addr, method string, args, reply any, opts []grpc.CallOption) error {
+	size := messageBytes(args)
+	l, err := c.lane(c.opt.Traffic.laneFor(addr, size))
+	if err != nil {
+		return err
+	}
+
 	call, leave := context.WithCancelCause(ctx)
+	defer context.AfterFunc(c.closed, func() { leave(nil) })()
+
 	looked := make(chan struct{})
 	timer := time.AfterFunc(c.probeAfter, func() {
 		defer close(looked)
-		c.monitorCall(call, leave, addr)
+		c.monitorCall(call, leave, l)
 	})
 
-	err := FromStatus(cc.Invoke(call, method, args, reply, opts...))
-	if err == nil {
-		c.proberOf(addr).note()
-	}
+	err = c.opt.Traffic.send(call, leave, l, size, reply, func() error {
+		return FromStatus(l.cc.Invoke(call, method, args, reply, opts...))
+	})
 
-	var moved *NotLeader
-	if err != nil && errors.As(context.Cause(call), &moved) && ctx.Err() == nil {
-		err = moved
+	cause := context.Cause(call)
+	left := errors.As(cause, new(*NotLeader)) || errors.Is(cause, errRerouted)
+	if err != nil && left && ctx.Err() == nil {
+		err = cause
 	}
 
 	leave(nil)
@@ -50,63 +61,62 @@ func (c *Client) callNode(ctx context.Context, addr string, cc *grpc.ClientConn,
 	return err
 }
 
-// monitorCall monitors a call to addr, and cancels it with leave once that node is unresponsive and
-// another node leads.
-func (c *Client) monitorCall(ctx context.Context, leave context.CancelCauseFunc, addr string) {
-	w := c.proberOf(addr)
+// monitorCall monitors a call on l, and cancels it with leave once that node is unresponsive and
+// another node leads. Until then, it reports a silent node as the client's RetryReason.
+func (c *Client) monitorCall(ctx context.Context, leave context.CancelCauseFunc, l *lane) {
 	for ctx.Err() == nil {
-		leader, again := w.probe(ctx, c)
+		leader, again := l.node.probe(ctx, c)
 		if leader != "" {
 			leave(&NotLeader{Address: leader})
 			return
+		}
+
+		if quiet := l.node.sinceHeard(); l.silent() && quiet >= silenceReported {
+			c.trouble.note(errSilent, time.Now().Add(-quiet))
 		}
 		_ = backoff.Sleep(ctx, again) // the loop checks ctx
 	}
 }
 
-// prober probes one node on behalf of all calls that wait for it, one probe at a time. If a
-// thousand calls each opened a connection to probe the node, it would never get to answer them.
+// prober probes one node on behalf of all calls of a Line that wait for it, one probe at a time. If
+// a thousand calls each opened a connection to probe the node, it would never get to answer them.
 type prober struct {
 	addr  string
-	token chan struct{} // holds one token; its holder runs the probe and may access found and leader
+	token chan struct{} // the sender of its one element runs the probe, and may access found and leader
 
 	found  time.Time // when the last probe ended; zero: never
 	leader string    // result of the last probe: the node that leads instead, or ""
 
-	answered atomic.Int64 // when the node last answered a call; Unix nanoseconds
+	heard atomic.Int64 // when data last arrived from the node; Unix nanoseconds
 }
 
-func (c *Client) proberOf(addr string) *prober {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	w := c.mu.watches[addr]
-	if w == nil {
-		w = &prober{addr: addr, token: make(chan struct{}, 1)}
-		w.token <- struct{}{}
-		c.mu.watches[addr] = w
-	}
-	return w
-}
+func (w *prober) noteHeard() { w.heard.Store(time.Now().UnixNano()) }
 
-// note records that the node has answered a call.
-func (w *prober) note() { w.answered.Store(time.Now().UnixNano()) }
+func (w *prober) sinceHeard() time.Duration { return time.Since(time.Unix(0, w.heard.Load())) }
 
 // probe returns the leader's address if the watched node is unresponsive and another node leads.
-// Otherwise it returns "" and the time after which to look again. A node that recently answered any
-// call is not probed.
+// Otherwise it returns "" and the time after which to look again. A node is not probed if data has
+// recently arrived from it, or if there is no other node to turn to.
 func (w *prober) probe(ctx context.Context, c *Client) (leader string, again time.Duration) {
 	began := time.Now()
-	if quiet := began.Sub(time.Unix(0, w.answered.Load())); quiet >= 0 && quiet < c.probeAfter {
+	if quiet := w.sinceHeard(); quiet >= 0 && quiet < c.probeAfter {
 		return "", c.probeAfter - quiet
+	}
+	if len(c.Addresses()) == 1 {
+		return "", c.probeAfter
 	}
 
 	select {
-	case <-w.token:
+	case w.token <- struct{}{}:
 	case <-ctx.Done():
 		return "", 0
 	}
-	defer func() { w.token <- struct{}{} }()
+	defer func() { <-w.token }()
 
+	// A probe that has found no other leader holds for all calls until the next one is due.
+	if w.leader == "" && began.Sub(w.found) < c.probeAfter {
+		return "", c.probeAfter - max(0, began.Sub(w.found))
+	}
 	if w.found.After(began) {
 		return w.leader, c.probeAfter
 	}
@@ -147,10 +157,10 @@ func (c *Client) otherLeader(ctx context.Context, addr string) string {
 
 // probeNode asks the node at addr for the leader, over a separate connection.
 func (c *Client) probeNode(ctx context.Context, addr string) (*LeadReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout+handshakeTrips*c.opt.Line.RoundTrip())
 	defer cancel()
 
-	cc, err := DialNode(addr, c.opt.TLS, nil)
+	cc, err := DialNode(addr, c.opt.TLS)
 	if err != nil {
 		return nil, err
 	}

@@ -110,16 +110,19 @@ func TestSilentNodeIsLeft(t *testing.T) {
 	}
 }
 
-// Calls that wait for the same node share their probes, with one in flight at a time.
+// The clients of a Line share their probes of a node, with one in flight at a time.
 func TestLooksAreShared(t *testing.T) {
 	server, conf := testTLS(t)
 	slow := &knocked{held: make(chan struct{}), takes: 5 * time.Millisecond}
-	c := dialNodes(t, conf, nil, slow.serve(t, credentials.NewTLS(server)))
-	c.probeAfter = time.Millisecond
+	addresses := []string{slow.serve(t, credentials.NewTLS(server)), testenv.Address(t)}
 
 	const calls = 64
+	var line Line
 	var wg sync.WaitGroup
 	for range calls {
+		c := dialNodes(t, conf, nil, addresses...)
+		c.opt.Line = &line
+		c.probeAfter = time.Millisecond
 		wg.Go(func() {
 			if _, err := NewProviderClient(c).Points(t.Context(), &PointsRequest{}); err != nil {
 				t.Error(err)
@@ -127,10 +130,7 @@ func TestLooksAreShared(t *testing.T) {
 		})
 	}
 
-	for slow.knocks.Load() < 3 {
-		time.Sleep(time.Millisecond)
-	}
-
+	testenv.Until(t, "the node has been probed three times", func() bool { return slow.knocks.Load() >= 3 })
 	if n := slow.most.Load(); n != 1 {
 		t.Errorf("%d looks at the same time, want 1", n)
 	}

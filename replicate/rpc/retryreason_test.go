@@ -35,10 +35,10 @@ func TestThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var traffic Traffic
 		traffic.Limit.Set(1000)
-		if traffic.Limit.wait(500, nil); traffic.Throttled() {
+		if traffic.Limit.wait(limitSlice, nil); traffic.Throttled() {
 			t.Error("throttled, although no write has waited")
 		}
-		if traffic.Limit.wait(500, nil); !traffic.Throttled() {
+		if traffic.Limit.wait(limitSlice, nil); !traffic.Throttled() {
 			t.Error("not throttled after a write has waited")
 		}
 		if time.Sleep(limitMemory); traffic.Throttled() {

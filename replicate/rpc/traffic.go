@@ -3,139 +3,128 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"net"
+	"errors"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
-	"golang.org/x/sys/unix"
-	"google.golang.org/grpc/credentials"
+	"github.com/weirstor/weir/replicate/dial"
 )
 
-// Traffic counts the bytes that connections send and receive, including HTTP/2 framing but not TLS
-// overhead. It is safe for concurrent use.
+// Traffic is one group's use of a Line. It counts the bytes of the group's calls, including HTTP/2
+// framing but not TLS overhead. Groups that call at the same time divide the framing among
+// them only roughly. It is safe for concurrent use.
 type Traffic struct {
 	Sent     atomic.Uint64 // bytes
 	Received atomic.Uint64 // bytes
 	Limit    Limit         // limits the send rate
 
-	// Common, if not nil, replaces Limit with a limit that is shared with other Traffics.
+	// Common, if not nil, replaces Limit with a limit that is shared with other Traffics. Change it
+	// with SetCommon.
 	Common atomic.Pointer[Limit]
 
-	scheduler atomic.Pointer[Scheduler]
-	open      sync.Map // set of *countedConn
+	important atomic.Pointer[func() bool]
+	transfers sync.Map // set of *transfer
 }
 
-// Scheduler wraps a new connection to decide when its data is written. socket is the connection
-// below TLS.
-type Scheduler func(conn, socket net.Conn) net.Conn
+// errRerouted ends an attempt whose request must continue under another limit.
+var errRerouted = errors.New("the limit has changed")
 
-// SetScheduler sets the Scheduler of future connections. The writes that it makes include the wait
-// for the limit.
-func (t *Traffic) SetScheduler(s Scheduler) { t.scheduler.Store(&s) }
+// SetCommon changes Common. A long request that is being sent under the other limit starts again.
+func (t *Traffic) SetCommon(common *Limit) {
+	if t.Common.Swap(common) == common {
+		return
+	}
+	for call := range t.calls {
+		if _, left := call.lane.admission.progress(call); left > 0 && call.size > smallBytes {
+			call.abort(errRerouted)
+		}
+	}
+}
 
-// Queued returns the bytes, over all connections, that were written to the kernel but have not yet
-// reached the peer.
-func (t *Traffic) Queued() int64 {
-	var sum int64
-	t.open.Range(func(c, _ any) bool {
-		sum += c.(*countedConn).queued()
-		return true
-	})
+// SetImportance sets the function that reports whether the group's data goes before bulk data at
+// present. Without one, it always does.
+func (t *Traffic) SetImportance(important func() bool) { t.important.Store(&important) }
+
+func (t *Traffic) calls(yield func(*transfer) bool) {
+	t.transfers.Range(func(call, _ any) bool { return yield(call.(*transfer)) })
+}
+
+// Waiting reports whether a request is waiting for the line, or is being sent.
+func (t *Traffic) Waiting() bool { return t.unwritten() > 0 }
+
+// Queued returns the bytes of requests that have not yet reached the peer.
+func (t *Traffic) Queued() int64 { return t.unwritten() + t.unacknowledged() }
+
+func (t *Traffic) unwritten() (sum int64) {
+	for call := range t.calls {
+		_, left := call.lane.admission.progress(call)
+		sum += left
+	}
+	return sum
+}
+
+// unacknowledged returns the bytes that were written to the kernel but have not yet reached the peer.
+func (t *Traffic) unacknowledged() (sum int64) {
+	written := make(map[*lane]int64)
+	for call := range t.calls {
+		n, _ := call.lane.admission.progress(call)
+		written[call.lane] += n
+	}
+
+	for lane, n := range written {
+		if conn := lane.conn.Load(); conn != nil {
+			sum += min(n, dial.Unacknowledged(conn.socket))
+		}
+	}
 	return sum
 }
 
 // Delivered returns the total bytes that have reached the peer.
-func (t *Traffic) Delivered() int64 { return int64(t.Sent.Load()) - t.Queued() }
+func (t *Traffic) Delivered() int64 { return int64(t.Sent.Load()) - t.unacknowledged() }
 
 // Limited reports whether t.Limit is in effect, meaning that it is set and Common is nil.
 func (t *Traffic) Limited() bool { return t.Common.Load() == nil && t.Limit.limited() }
 
 func (t *Traffic) limit() *Limit { return cmp.Or(t.Common.Load(), &t.Limit) }
 
-// counted wraps transport credentials so that their connections are counted in traffic.
-type counted struct {
-	credentials.TransportCredentials
-	traffic *Traffic
-}
-
-func (c counted) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, host, raw)
-	if err != nil {
-		return nil, nil, err
-	}
-	out := &countedConn{Conn: conn, traffic: c.traffic, ended: make(chan struct{})}
-	out.raw, _ = raw.(syscall.Conn)
-	c.traffic.open.Store(out, nil)
-	if schedule := c.traffic.scheduler.Load(); schedule != nil {
-		return (*schedule)(out, raw), info, nil
-	}
-	return out, info, nil
-}
-
-func (c counted) Clone() credentials.TransportCredentials {
-	return counted{c.TransportCredentials.Clone(), c.traffic}
-}
-
-type countedConn struct {
-	net.Conn
-	traffic *Traffic
-	raw     syscall.Conn // below TLS; nil: not a socket
-	once    sync.Once
-	ended   chan struct{} // closed by Close
-}
-
-// queued returns the bytes that the peer has not acknowledged (SIOCOUTQ, tcp(7)), or 0 if the
-// kernel cannot report them.
-func (c *countedConn) queued() int64 {
-	if c.raw == nil {
-		return 0
+// laneFor selects the lane for a request of the given size. t may be nil.
+func (t *Traffic) laneFor(addr string, size int64) laneKey {
+	if t == nil {
+		return laneKey{addr: addr}
 	}
 
-	rc, err := c.raw.SyscallConn()
-	if err != nil {
-		return 0
+	key := laneKey{addr: addr, limit: t.limit()}
+	key.own = key.limit == &t.Limit
+	if important := t.important.Load(); important != nil && size > smallBytes && !t.Limited() {
+		key.bulk = !(*important)()
 	}
-
-	n := 0
-	if rc.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) }) != nil || err != nil {
-		return 0
-	}
-	return int64(n)
+	return key
 }
 
-func (c *countedConn) Close() error {
-	c.traffic.open.Delete(c)
-	c.once.Do(func() { close(c.ended) })
-	return c.Conn.Close()
-}
-
-func (c *countedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.traffic.Received.Add(uint64(n))
-	return n, err
-}
-
-func (c *countedConn) Write(p []byte) (int, error) {
-	all := 0
-	for c.traffic.limit().limited() && len(p) > 0 {
-		part := p[:min(len(p), limitSlice)]
-		if !c.traffic.limit().wait(len(part), c.ended) {
-			return all, net.ErrClosed
-		}
-		n, err := c.Conn.Write(part)
-		c.traffic.Sent.Add(uint64(n))
-		if all += n; err != nil {
-			return all, err
-		}
-		p = p[n:]
+// send waits until l admits a request of the given size, and then makes the call, which fills in
+// reply. abort cancels ctx. t may be nil.
+func (t *Traffic) send(ctx context.Context, abort context.CancelCauseFunc, l *lane, size int64, reply any, call func() error) error {
+	if t == nil {
+		return call()
 	}
 
-	if len(p) == 0 && all > 0 {
-		return all, nil
+	sending := &transfer{
+		traffic:  t,
+		lane:     l,
+		size:     size + requestHeaderBytes,
+		abort:    abort,
+		admitted: make(chan struct{}),
+	}
+	t.transfers.Store(sending, nil)
+	defer t.transfers.Delete(sending)
+
+	l.admission.begin(sending)
+	select {
+	case <-sending.admitted:
+	case <-ctx.Done(): // gRPC then fails at once, with its usual error
 	}
 
-	n, err := c.Conn.Write(p)
-	c.traffic.Sent.Add(uint64(n))
-	return all + n, err
+	err := call()
+	l.admission.end(sending, err == nil, messageBytes(reply))
+	return err
 }

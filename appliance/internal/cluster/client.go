@@ -29,19 +29,20 @@ const (
 )
 
 // Client is this process's view of the provider cluster. One goroutine polls the status and caches
-// it. Polling uses its own connections, so that it does not count toward a group's replication
-// traffic.
+// it. Polling has its own connection on the line, so that neither data nor a limit delays it.
 type Client struct {
 	proc      *daemon.Process
 	LocalNode *raftstore.Node // the provider node of this process; nil in role gateway
 	book      *addressBook
 
+	line     rpc.Line // shared by Conn and the groups
 	Conn     *rpc.Client
 	Records  // its Calls use Conn
 	identity *certs.Loaded
 	self     Reporter
 	changes  rpc.StatusWatch // used only by the polling goroutine
 	clock    clockDifference // likewise
+	narrow   []string        // likewise: the addresses that reportNarrowPaths has reported
 
 	mu struct {
 		sync.Mutex
@@ -50,14 +51,14 @@ type Client struct {
 		err          error     // error of the latest poll
 		status       *rpc.StatusReply
 		disks        []*rpc.DiskStatus
-		failed       bool                         // the latest poll returned no status
-		disksAt      time.Time                    // time of the latest poll that returned the disks
-		detachedAt   time.Time                    // time of the latest uncacheDisk
-		shipping     lastActivity                 // when the replication connections last received data
-		took         time.Duration                // duration of the latest successful poll
-		leader       leaderClock                  // from the latest poll that a leader has answered
-		groupClients map[*rpc.Client]*rpc.Traffic // the groups' connections, which are kept informed of the nodes' addresses
-		observers    []func()                     // called after each poll
+		failed       bool                 // the latest poll returned no status
+		disksAt      time.Time            // time of the latest poll that returned the disks
+		detachedAt   time.Time            // time of the latest uncacheDisk
+		shipping     lastActivity         // when the replication connections last received data
+		took         time.Duration        // duration of the latest successful poll
+		leader       leaderClock          // from the latest poll that a leader has answered
+		groupClients map[*rpc.Client]bool // the groups' clients, which are kept informed of the nodes' addresses
+		observers    []func()             // called after each poll
 
 		groups  map[string]*rpc.GroupStatus  // index of status, by the bytes of the group ID
 		disksOf map[string][]*rpc.DiskStatus // index of disks, with the same key
@@ -81,11 +82,11 @@ type Reporter interface {
 // process runs no provider node.
 func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (err error) {
 	c.LocalNode, c.self, c.book = local, self, &addressBook{proc: c.proc, local: local}
-	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
+	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS(), Line: &c.line}); err != nil {
 		return err
 	}
 
-	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
+	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]bool)
 	if local == nil { // reads of points cross the link between the sites
 		c.Calls = blocksync.NewProviderClient(c.Conn)
 	}
@@ -114,6 +115,7 @@ func (c *Client) watch(ctx context.Context) {
 
 		c.shareAddresses(addresses)
 		c.book.remember(addresses)
+		c.reportNarrowPaths()
 
 		select {
 		case <-ctx.Done():
@@ -123,14 +125,14 @@ func (c *Client) watch(ctx context.Context) {
 	}
 }
 
-// Dial returns a connection for one group's data, whose bytes are counted in traffic. Each group
-// has its own, because a bandwidth limit paces the bytes within a pack, and because a commit must
-// not queue behind another group's pack.
+// Dial returns a client for one group's data, whose bytes are counted and limited in traffic. All
+// groups share the connections of one rpc.Line.
 func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() error, err error) {
 	if client, err = rpc.Dial(rpc.ClientOptions{
 		Addresses: c.book.providers(),
 		TLS:       c.identity.TLS(),
 		Traffic:   traffic,
+		Line:      &c.line,
 	}); err != nil {
 		return nil, nil, err
 	}
@@ -138,7 +140,7 @@ func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() e
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	c.mu.groupClients[client] = traffic
+	c.mu.groupClients[client] = true
 	return client, func() error {
 		c.mu.Lock()
 		delete(c.mu.groupClients, client)
@@ -190,7 +192,8 @@ func memberAddresses(st *rpc.StatusReply) []string {
 }
 
 func (c *Client) poll(ctx context.Context) {
-	call, cancel := context.WithTimeout(ctx, pollTimeout)
+	timeout := pollTimeout + 2*c.line.RoundTrip()
+	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	request := c.self.Request()
@@ -205,7 +208,7 @@ func (c *Client) poll(ctx context.Context) {
 
 	var disks *rpc.DisksReply
 	if err == nil {
-		call, cancel := context.WithTimeout(ctx, pollTimeout)
+		call, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		disks, err = c.changes.Disks(call, c.Calls)
 	}
@@ -233,12 +236,7 @@ func (c *Client) poll(ctx context.Context) {
 		}
 	}
 
-	var received uint64
-	for _, traffic := range c.mu.groupClients {
-		received += traffic.Received.Load()
-	}
-
-	c.mu.shipping.note(received)
+	c.mu.shipping.note(c.line.Received())
 }
 
 // storeStatusLocked caches status, unless the cached status was requested later.

@@ -257,10 +257,11 @@ func (g *Group) startShipper() error {
 		SendAll:      g.Proc.Config.Lending == "off",
 		Codec:        packaging,
 		Carried:      g.Home.Traffic.Delivered,
+		Waiting:      g.Home.Traffic.Waiting,
 		Logger:       g.Proc.Log.With("component", "replicate", "group", g.Name),
 	})
 
-	g.Home.Traffic.SetScheduler(g.Shipper.Schedule)
+	g.Home.Traffic.SetImportance(g.Shipper.Important)
 	g.Shipper.SetSensitivity(chosen.Sensitivities())
 
 	g.closing.Run("shipper", func(ctx context.Context) {

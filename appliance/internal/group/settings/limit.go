@@ -81,7 +81,7 @@ func (l *limiter) applyLocked(now time.Time) {
 		common = l.shared
 		common.Set(float64(l.rate) / 8)
 	}
-	l.traffic.Common.Store(common)
+	l.traffic.SetCommon(common)
 }
 
 // describe returns the current limit, or nil if there is no schedule.
