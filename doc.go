@@ -47,6 +47,6 @@
 //	intercept/poison     marking and recognizing sectors whose content is lost
 //	intercept/vfs        the file system interface; its package reserve defines the space that repeatable work leaves free
 //	intercept/durable    replacing a file atomically and durably
-//	replicate/dial       connecting to a provider node, through a web proxy if one is set
+//	replicate/dial       connecting to a provider node, through a web proxy if one is set, and tuning the connection
 //	replicate/blockdiff  comparing the block hashes of two versions of a volume
 package weir

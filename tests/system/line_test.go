@@ -1,0 +1,271 @@
+package system
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// lineRig is a gateway and a node at the two ends of a harness.Line. Each volume has its own group.
+type lineRig struct {
+	t       *testing.T
+	ctx     context.Context
+	sites   *cluster
+	line    *harness.Line
+	gateway *harness.Daemon
+	volumes []string
+	random  *rand.ChaCha8
+}
+
+// newLineRig returns nil if it has run the test again in a network of its own.
+func newLineRig(t *testing.T, shape harness.LineShape, volumes int, flags ...string) *lineRig {
+	t.Helper()
+	network := harness.InHub("p1")
+	if network == nil {
+		testenv.NeedRoot(t, "create network namespaces")
+		testenv.Need(t, "ip", "nft")
+		inNetwork(t, []string{"p1"})
+		return nil
+	}
+
+	r := &lineRig{
+		t:      t,
+		ctx:    testContext(t, 10*time.Minute),
+		sites:  &cluster{dir: t.TempDir(), net: network},
+		random: rand.NewChaCha8([32]byte{}),
+	}
+
+	var err error
+	r.line, err = network.NewLine(r.ctx, "p1", shape, testenv.Seed(t))
+	r.must(err)
+	t.Cleanup(func() { r.must(r.line.Close()) })
+
+	// The node's admin port is reached beside the line.
+	run(t, r.ctx, weirBinary, "cluster", "init", "--data", filepath.Join(r.sites.dir, "p1"), "--name", "p1")
+	node := start(t, r.ctx, r.sites.nodeSpec("p1", []string{"provider", "--bootstrap",
+		"--listen", harness.FarAddress + ":8481", "--admin", network.Address("p1") + ":8480"}))
+	token := run(t, r.ctx, weirBinary, "cluster", "token", "--role", "gateway", "--data", node.Data)
+	token = strings.Fields(token[strings.Index(token, "weir-join-"):])[0]
+	r.gateway = start(t, r.ctx, r.sites.spec("gw", append([]string{"gateway", "--name", "gw", "--token", token,
+		"--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off"}, flags...)))
+
+	for i := range volumes {
+		name := fmt.Sprintf("v%d", i)
+		weir(t, r.ctx, r.gateway, "group", "create", name)
+		weir(t, r.ctx, r.gateway, "volume", "create", name, "128M", "--group", name)
+		r.volumes = append(r.volumes, name)
+	}
+
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	testenv.Progress(t, "%d groups are replicated", volumes)
+	return r
+}
+
+func (r *lineRig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// write gives each volume new content that does not compress. It returns the total bytes.
+func (r *lineRig) write(bytesEach int) int64 {
+	data := make([]byte, bytesEach)
+	for _, name := range r.volumes {
+		_, _ = r.random.Read(data) // never fails
+		host := dialNBD(r.t, r.gateway, name)
+		for off := 0; off < len(data); off += 1 << 20 {
+			r.must(host.WriteAt(data[off:min(len(data), off+1<<20)], int64(off), false))
+		}
+		r.must(host.Flush())
+	}
+	return int64(bytesEach * len(r.volumes))
+}
+
+// awaitBytes returns when the line has carried that many more bytes to the node. No outage may be
+// reported meanwhile.
+func (r *lineRig) awaitBytes(n int64) {
+	r.t.Helper()
+	goal := r.line.Out.Bytes.Load() + n
+	testenv.Until(r.t, "the line has carried the bytes", func() bool {
+		status, err := r.gateway.Client.Status(r.ctx)
+		r.must(err)
+		if status.Outage.Unreached() {
+			r.t.Fatalf("the line is working, but the status says: %s", status.Outage.Text())
+		}
+		return r.line.Out.Bytes.Load() >= goal
+	})
+	testenv.Progress(r.t, "the line has carried %d bytes", n)
+}
+
+// officeShare starts another computer's upload with cubic. It returns the fraction of the next n
+// bytes of the line that this upload gets.
+func (r *lineRig) officeShare(n int64) float64 {
+	listener, err := r.sites.net.Listen("p1", harness.FarAddress+":0")
+	r.must(err)
+	defer func() { _ = listener.Close() }()
+	sender, err := net.Dial("tcp", listener.Addr().String())
+	r.must(err)
+	defer func() { _ = sender.Close() }()
+	receiver, err := listener.Accept()
+	r.must(err)
+	defer func() { _ = receiver.Close() }()
+
+	var received atomic.Int64
+	go func() { _, _ = io.Copy(sender, rand.NewChaCha8([32]byte{})) }()
+	go func() {
+		for err := error(nil); err == nil; {
+			var part int64
+			part, err = io.CopyN(io.Discard, receiver, 16<<10)
+			received.Add(part)
+		}
+	}()
+
+	r.awaitBytes(n)
+	share := float64(received.Load()) / float64(n)
+	r.t.Logf("the other upload got %.2f of the bytes", share)
+	return share
+}
+
+// Thirty groups send a backlog under a limit, and over a thin line with a deep queue. They open no
+// connections of their own, and send nothing twice.
+//
+//weir:full-only
+func TestManyGroupsShareTheLine(t *testing.T) {
+	fast := harness.LineShape{Mbit: 20, RoundTrip: 30 * time.Millisecond, Queue: time.Second}
+	r := newLineRig(t, fast, 30, "--limit", "3Mbit")
+	if r == nil {
+		return
+	}
+
+	for _, mbit := range []float64{6, 2} {
+		r.line.Set(harness.LineShape{Mbit: mbit, RoundTrip: fast.RoundTrip, Queue: 2 * time.Second})
+		before := r.line.Out.Bytes.Load()
+		written := r.write(300 << 10)
+		r.awaitBytes(written - (r.line.Out.Bytes.Load() - before))
+		waitDisks(t, r.ctx, r.gateway, r.volumes...)
+
+		// The join, the poll of the status, and the groups' two.
+		const connectsMax = 4
+		carried, connects := r.line.Out.Bytes.Load()-before, r.line.Out.Connects.Load()
+		t.Logf("%v Mbit/s: %d bytes for %d, and %d connections", mbit, carried, written, connects)
+		if carried > written*115/100 || connects > connectsMax {
+			t.Errorf("want at most 1.15 times the bytes, and %d connections", connectsMax)
+		}
+	}
+}
+
+// An upload continues where an outage of 12 seconds has stopped it.
+//
+//weir:full-only
+func TestUploadOutlastsAnOutage(t *testing.T) {
+	shape := harness.LineShape{Mbit: 8, RoundTrip: 200 * time.Millisecond, Queue: 200 * time.Millisecond}
+	r := newLineRig(t, shape, 1)
+	if r == nil {
+		return
+	}
+
+	before := r.line.Out.Bytes.Load()
+	written := r.write(12 << 20)
+	r.awaitBytes(5 << 20)
+	r.line.Set(harness.LineShape{Loss: 1})
+	time.Sleep(12 * time.Second)
+	r.line.Set(shape)
+
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	if carried := r.line.Out.Bytes.Load() - before; carried > written*115/100 {
+		t.Errorf("the line has carried %d bytes for %d", carried, written)
+	}
+}
+
+// Beside ten groups, another upload gets a quarter of the line, with a short and with a deep queue.
+//
+//weir:full-only
+func TestOfficeKeepsItsShare(t *testing.T) {
+	shape := harness.LineShape{Mbit: 20, RoundTrip: 30 * time.Millisecond, Queue: 30 * time.Millisecond}
+	r := newLineRig(t, shape, 10)
+	if r == nil {
+		return
+	}
+
+	r.write(16 << 20)
+	for _, shape.Queue = range []time.Duration{30 * time.Millisecond, 300 * time.Millisecond} {
+		r.line.Set(shape)
+		r.awaitBytes(8 << 20)
+		if share := r.officeShare(72 << 20); share < 0.25 {
+			t.Errorf("with a queue of %v, the other upload got less than a quarter", shape.Queue)
+		}
+	}
+}
+
+// On a line that loses packets, cubic gets a tenth of the rate. Weir uses the rest.
+//
+//weir:full-only
+func TestLossDoesNotCostTheLine(t *testing.T) {
+	if allowed, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_available_congestion_control"); !strings.Contains(string(allowed), "bbr") {
+		t.Skip("the kernel module tcp_bbr is not loaded")
+	}
+	r := newLineRig(t, harness.LineShape{Mbit: 20, RoundTrip: 60 * time.Millisecond, Queue: 50 * time.Millisecond, Loss: 0.01}, 1)
+	if r == nil {
+		return
+	}
+
+	r.write(48 << 20)
+	r.awaitBytes(4 << 20)
+	if share := r.officeShare(24 << 20); share > 0.25 {
+		t.Error("Weir has sent less than three times as much as an upload with cubic")
+	}
+}
+
+// A gateway joins and replicates through a tunnel that drops large packets, and one event says so.
+//
+//weir:extra
+func TestTunnelDropsLargePackets(t *testing.T) {
+	r := newLineRig(t, harness.LineShape{Mbit: 20, RoundTrip: 20 * time.Millisecond, Queue: time.Second, MTU: 1420}, 1)
+	if r == nil {
+		return
+	}
+
+	r.write(1 << 20)
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	r.awaitOneMTUEvent()
+}
+
+// The connections that were open before a tunnel began to drop large packets are replaced.
+//
+//weir:full-only
+func TestTunnelBeginsToDropLargePackets(t *testing.T) {
+	shape := harness.LineShape{Mbit: 20, RoundTrip: 20 * time.Millisecond, Queue: time.Second}
+	r := newLineRig(t, shape, 1)
+	if r == nil {
+		return
+	}
+
+	for _, shape.MTU = range []int{0, 1420} {
+		r.line.Set(shape)
+		r.write(2 << 20)
+		waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	}
+	r.awaitOneMTUEvent()
+}
+
+func (r *lineRig) awaitOneMTUEvent() {
+	testenv.Eventually(r.t, "one event names the MTU", func() error {
+		log, err := os.ReadFile(r.gateway.Log)
+		if n := strings.Count(string(log), "without reporting its MTU"); err == nil && n != 1 {
+			return fmt.Errorf("%d events do", n)
+		}
+		return err
+	})
+}
