@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// Loss counts as random once data has waited for starvedSamples while the path's queue stayed
-	// empty, and randomLosses packets were sent again in that time.
-	starvedSamples = 8
-	randomLosses   = 2
+	// Loss counts as random once losses with an empty queue outnumber the others by randomLosses.
+	// Congestion drops packets only from a full queue, whereas jitter makes an empty queue look full
+	// only now and then.
+	randomLosses = 3
 
 	// A queue counts as deep once it has held deepQueueMin and deepQueueTrips round trips of the empty
 	// path for deepSamples.
@@ -31,41 +31,44 @@ const (
 //   - The queue is deep. Cubic fills it, which delays all traffic and keeps a later upload from
 //     getting its share. BBR keeps about one round trip of data in the queue.
 type congestionChoice struct {
-	starved       int    // samples with waiting data since the path last had a queue
-	retransmitted uint32 // the connection's total when the path last had a queue
+	retransmitted uint32 // the connection's total, at the last sample
+	wasEmpty      bool   // the queue, at the last sample
+	evidence      int    // samples with a loss and an empty queue, less those with a loss and a queue
 	deep          int    // samples in a row with waiting data and a deep queue
 	bbrUntil      time.Time
 }
 
 // wantsBBR takes one sample.
 func (c *congestionChoice) wantsBBR(info *unix.TCPInfo, now time.Time) bool {
+	lost := info.Total_retrans != c.retransmitted
+	c.retransmitted = info.Total_retrans
 	if now.Before(c.bbrUntil) {
-		*c = congestionChoice{retransmitted: info.Total_retrans, bbrUntil: c.bbrUntil}
 		return true
 	}
 
+	// A retransmission follows the loss by a round trip, so the previous sample counts too.
 	const jitter = 2000 // microseconds
 	emptyTrip, waiting := int64(info.Min_rtt), info.Notsent_bytes > 0
 	queue := int64(info.Rtt) - emptyTrip
+	empty := queue <= emptyTrip/8+jitter
 	switch {
-	case queue > emptyTrip/8+jitter:
-		c.starved = 0
-		c.retransmitted = info.Total_retrans
-	case waiting:
-		c.starved++
+	case lost && waiting && empty && c.wasEmpty:
+		c.evidence++
+	case lost && !empty:
+		c.evidence = max(0, c.evidence-1)
 	}
+	c.wasEmpty = empty
 
 	c.deep++
 	if !waiting || queue < max(deepQueueMin, deepQueueTrips*emptyTrip) {
 		c.deep = 0
 	}
 
-	randomLoss := c.starved >= starvedSamples && info.Total_retrans-c.retransmitted >= randomLosses
-	if !randomLoss && c.deep < deepSamples {
+	if c.evidence < randomLosses && c.deep < deepSamples {
 		return false
 	}
 
-	c.bbrUntil = now.Add(bbrTime)
+	*c = congestionChoice{retransmitted: c.retransmitted, bbrUntil: now.Add(bbrTime)}
 	return true
 }
 

@@ -16,6 +16,7 @@ func TestBBRIsOnlyForRandomLossAndDeepQueues(t *testing.T) {
 		want    bool
 	}{
 		"loss with an empty queue": {func(int) uint32 { return 500 }, 1, 1000, true},
+		"loss and jitter":          {func(i int) uint32 { return uint32(i%7/6) * 20000 }, 1, 1000, true},
 		"no loss":                  {func(int) uint32 { return 500 }, 0, 1000, false},
 		"nothing to send":          {func(int) uint32 { return 500 }, 1, 0, false},
 		"a standing queue":         {func(int) uint32 { return 30000 }, 5, 1000, false},
