@@ -46,11 +46,14 @@ func (c *congestionChoice) wantsBBR(info *unix.TCPInfo, now time.Time) bool {
 		return true
 	}
 
-	// A retransmission follows the loss by a round trip, so the previous sample counts too.
-	const jitter = 2000 // microseconds
+	// Jitter and delayed acknowledgements raise the mean round trip together with its deviation,
+	// whereas a queue raises only the mean.
+	jitter := 2000 + int64(info.Rttvar)*3/2 // microseconds
 	emptyTrip, waiting := int64(info.Min_rtt), info.Notsent_bytes > 0
 	queue := int64(info.Rtt) - emptyTrip
 	empty := queue <= emptyTrip/8+jitter
+
+	// A retransmission follows the loss by a round trip, so the previous sample counts too.
 	switch {
 	case lost && waiting && empty && c.wasEmpty:
 		c.evidence++

@@ -7,6 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+func TestJitterIsNoQueue(t *testing.T) {
+	for deviation, want := range map[uint32]bool{2000: false, 15000: true} {
+		var choice congestionChoice
+		info := unix.TCPInfo{Min_rtt: 40000, Rtt: 60000, Rttvar: deviation, Notsent_bytes: 1000}
+		got := false
+		for range 10 {
+			info.Total_retrans++
+			got = choice.wantsBBR(&info, time.Now())
+		}
+		if got != want {
+			t.Errorf("with a deviation of %d µs, BBR is %v", deviation, got)
+		}
+	}
+}
+
 // Each case is 30 seconds on a path with a round trip of 40 ms.
 func TestBBRIsOnlyForRandomLossAndDeepQueues(t *testing.T) {
 	for name, c := range map[string]struct {
