@@ -29,7 +29,7 @@ type Lag struct {
 	Stage          string     `json:"stage" enum:"connecting,idle,packaging,gateway_disk,sending,link,provider_disk,quorum" doc:"what replication is doing now"`
 	StageSeconds   float64    `json:"stage_seconds" doc:"since when"`
 	PackagingCPU   float64    `json:"packaging_cpu_seconds" doc:"processor time of packaging in the window"`
-	QueuedBytes    int64      `json:"queued_bytes" doc:"bytes that the kernel has buffered for the link"`
+	QueuedBytes    int64      `json:"queued_bytes" doc:"bytes that are queued for the link"`
 	NodesReachable int        `json:"nodes_reachable" doc:"provider nodes that answer"`
 	Nodes          int        `json:"nodes" doc:"provider nodes; 0 while they are not known"`
 }

@@ -12,11 +12,10 @@
 //
 // # Bulk data pauses inside a pack
 //
-// On a slow link, one pack takes many seconds, so ordering whole packs is not enough.
-// Important epochs have a buffer, a worker and upload
-// slots in reserve, and bulk data pauses (link.go) while a write of important data is blocked. This
-// needs no estimate of the link's rate, and the link stays in use while an important epoch waits
-// for a reply.
+// On a slow link, one pack takes many seconds, so ordering whole packs is not enough. Important
+// epochs have a buffer, a worker and upload slots in reserve, and bulk data pauses (link.go) while a
+// write of important data is blocked. This needs no estimate of the link's rate, and the link stays
+// in use while an important epoch waits for a reply.
 //
 // Cost: The buffer in reserve can take 48 MiB beyond the memory budget for packaging.
 //

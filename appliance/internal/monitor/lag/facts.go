@@ -31,7 +31,7 @@ type Facts struct {
 
 	Stages  stages.Reading
 	Trouble rpc.RetryReason // why calls are being retried
-	Queued  int64           // bytes in the kernel's send queue
+	Queued  int64           // bytes that are queued for the link
 
 	Limit       *api.Limit // the bandwidth limit, if it has recently delayed the group's traffic
 	SharedLimit bool       // that limit is the gateway's, which all groups without their own share
