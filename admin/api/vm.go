@@ -13,19 +13,26 @@ type VMProtect struct {
 	QMP        string `json:"qmp,omitempty" doc:"absolute path of a QMP socket that no other program uses, for a VM without libvirt"`
 	GuestAgent string `json:"guest_agent,omitempty" doc:"with qmp and freeze: absolute path of the guest agent's socket"`
 
-	Every        float64 `json:"every_seconds,omitempty" doc:"interval between rounds; 30 when absent"`
+	Every        float64 `json:"every_seconds,omitempty" doc:"interval between rounds; absent: unchanged, at first 30"`
 	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the VM; absent: unchanged, at first 7 days"`
 	Reuse        bool    `json:"reuse,omitempty" doc:"continue an earlier copy of the machine that is in a group of this name"`
 	Adopt        bool    `json:"adopt,omitempty" doc:"continue the machine that the cluster has for this VM; absent settings stay as they were"`
-	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round"`
-	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; /var/tmp when absent"`
-	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; absent: as long as the directory has free space"`
-	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas"`
-	LocalCopy    string  `json:"local_copy,omitempty" enum:"auto,full,none" doc:"whether the gateway keeps a copy of the disks; auto when absent"`
+	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round; absent or false: unchanged"`
+	NoFreeze     bool    `json:"no_freeze,omitempty" doc:"end the freezing that an earlier request has asked for"`
+	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; absent: unchanged, at first /var/tmp"`
+	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; -1: as long as the directory has free space; absent: unchanged, at first -1"`
+	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas, or none; absent: unchanged"`
+	LocalCopy    string  `json:"local_copy,omitempty" enum:"auto,full,none" doc:"whether the gateway keeps a copy of the disks; absent: unchanged, at first auto"`
 	PlainCopy    bool    `json:"plain_copy,omitempty" doc:"accept that disks which libvirt or QEMU encrypts are stored decrypted; absent: unchanged, at first they are refused"`
 
 	Standby *ProtectionStandby `json:"standby,omitempty" doc:"add standby disks for each VM that this request protects, now or later"`
 }
+
+// The values of VMProtect that remove an earlier setting.
+const (
+	ExcludeNone    = "none"
+	NoScratchLimit = -1
+)
 
 // VMProtectResult is the reply to a VMProtect.
 type VMProtectResult struct {

@@ -66,6 +66,9 @@ func (v *vm) protect() {
 	for _, name := range v.exclusions() {
 		args = append(args, "--exclude", name)
 	}
+	if len(v.exclusions()) == 0 {
+		args = append(args, "--exclude", api.ExcludeNone)
+	}
 	if !v.away() {
 		args = append(args, "--local-copy", cmp.Or(*localCopy, v.oneOf(api.LocalCopyFull, api.LocalCopyNone)))
 	}

@@ -160,7 +160,7 @@ func TestVMRecordsDamageSweep(t *testing.T) {
 		}
 	}
 
-	p.protect("web", "--every", "500ms", "--compare-every", "1s") // so that every round needs a backup
+	p.protect("web", "--every", "500ms", "--compare-every", "1s", "--exclude", "none") // so that every round needs a backup
 
 	first, cases := p.awaitRound().End, 0
 	for _, path := range slices.Sorted(maps.Keys(older)) {

@@ -299,16 +299,20 @@ func (s *Service) completeRequest(machine string, in *api.VMProtect, was setting
 		}
 	}
 
-	if in.Scratch == "" {
-		in.Scratch, in.ScratchLimit = local.Dir, local.Limit
-	}
+	*in = keepSettings(*in, api.VMProtect{
+		Every:        was.Every,
+		CompareEvery: was.CompareEvery,
+		Freeze:       was.Freeze && in.QMP == "", // the socket of the agent is not known
+		Scratch:      local.Dir,
+		ScratchLimit: local.Limit,
+		Exclude:      was.Exclude,
+	})
 
-	in.Every, in.CompareEvery, in.Exclude = cmp.Or(in.Every, was.Every), cmp.Or(in.CompareEvery, was.CompareEvery), cmp.Or(in.Exclude, was.Exclude)
 	if (in.LocalCopy == "" || in.LocalCopy == api.LocalCopyAuto) && !s.proc.InPair() {
 		in.LocalCopy = was.LocalCopy
 	}
 
-	in.Freeze, in.Reuse = in.Freeze || was.Freeze && in.QMP == "", true
+	in.Reuse = true
 }
 
 // checkVM refuses a VM whose rounds would fail, or would not continue the machine.

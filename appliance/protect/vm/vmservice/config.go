@@ -24,7 +24,7 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 		GuestAgent:   in.GuestAgent,
 		Freeze:       in.Freeze,
 		Scratch:      filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, vm.DefaultScratch)),
-		ScratchLimit: in.ScratchLimit,
+		ScratchLimit: max(in.ScratchLimit, 0),
 	}
 
 	invalid := func(field string, err error) (vm.Config, error) {
@@ -46,13 +46,15 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 		return invalid("qmp", errors.New("give either --libvirt or --qmp"))
 	case (in.GuestAgent != "") != (in.QMP != "" && in.Freeze):
 		return invalid("guest_agent", errors.New("--guest-agent is needed exactly when --qmp is combined with --freeze"))
-	case in.ScratchLimit != 0 && in.ScratchLimit < vm.ScratchLimitMin:
+	case in.Freeze && in.NoFreeze:
+		return invalid("no_freeze", errors.New("give either freeze or no_freeze"))
+	case in.ScratchLimit != 0 && in.ScratchLimit != api.NoScratchLimit && in.ScratchLimit < vm.ScratchLimitMin:
 		return invalid("scratch_limit_bytes", fmt.Errorf("the scratch limit must be at least %d MiB", vm.ScratchLimitMin>>20))
 	case len(c.Scratch) > vm.ScratchDirMax:
 		return invalid("scratch", fmt.Errorf("the scratch directory holds a socket, so its path may have at most %d bytes", vm.ScratchDirMax))
 	}
 
-	if in.Exclude != "" {
+	if in.Exclude != "" && in.Exclude != api.ExcludeNone {
 		c.Exclude = strings.Split(in.Exclude, ",")
 	}
 
@@ -88,6 +90,40 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 		return invalid("scratch", fmt.Errorf("the gateway cannot use the scratch directory %s: %w", c.Scratch, err))
 	}
 	return c, s.protections.CheckSettings(startOf(in))
+}
+
+// keepSettings returns a request with the settings of an earlier one where it leaves them out. The
+// result has no value that removes a setting, so it can be stored.
+func keepSettings(in, was api.VMProtect) api.VMProtect {
+	in.Every = cmp.Or(in.Every, was.Every)
+	in.CompareEvery = cmp.Or(in.CompareEvery, was.CompareEvery)
+	in.LocalCopy = cmp.Or(in.LocalCopy, was.LocalCopy)
+	in.Standby = cmp.Or(in.Standby, was.Standby)
+	in.Scratch = cmp.Or(in.Scratch, was.Scratch)
+	in.ScratchLimit = max(cmp.Or(in.ScratchLimit, was.ScratchLimit), 0)
+
+	in.Exclude = cmp.Or(in.Exclude, was.Exclude)
+	if in.Exclude == api.ExcludeNone {
+		in.Exclude = ""
+	}
+
+	if was.Freeze && !in.NoFreeze {
+		in.Freeze = true
+		in.GuestAgent = cmp.Or(in.GuestAgent, was.GuestAgent)
+	}
+	in.NoFreeze = false
+	return in
+}
+
+// requestOf returns the settings of a protector. The protection keeps the other settings itself.
+func requestOf(c vm.Config) api.VMProtect {
+	return api.VMProtect{
+		GuestAgent:   c.GuestAgent,
+		Freeze:       c.Freeze,
+		Scratch:      c.Scratch,
+		ScratchLimit: c.ScratchLimit,
+		Exclude:      strings.Join(c.Exclude, ","),
+	}
 }
 
 // startOf returns the gateway's part of a request, without the source.

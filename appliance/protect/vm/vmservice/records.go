@@ -130,7 +130,7 @@ func (s *Service) remember(uuid, machine string) error {
 
 // rememberDaemon records that a request has named a libvirt daemon. The caller holds mu.
 func (s *Service) rememberDaemon(uri string, in api.VMProtect) error {
-	now := scratch{in.Scratch, in.ScratchLimit}
+	now := scratch{in.Scratch, max(in.ScratchLimit, 0)}
 	if was, known := s.host.Daemons[uri]; uri == "" || known && (was == now || now == scratch{}) || s.hostDamage != nil {
 		return nil
 	}

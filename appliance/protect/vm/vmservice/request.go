@@ -42,6 +42,10 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	}
 	defer s.scheduleScan()
 
+	if in.All && !in.Once {
+		in = keepSettings(in, s.host.Rules[config.Libvirt])
+	}
+
 	if in.UUIDs != "" && err == nil {
 		if err := s.checkSelection(in, domains); err != nil {
 			return out, err
@@ -78,6 +82,10 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 		in.Machine == "" && !in.Reuse && s.machineOf(config) == "" {
 		return out, api.Advise(fmt.Errorf("%w: VM %s has the UUID of machine %s, which gateway %s protects", api.ErrConflict, in.Name, g.GetName(), g.GetGatewayName()),
 			"if the VM has moved here, add --adopt; if it is a clone, give it another name with --as")
+	}
+
+	if machine := s.machineOf(config); machine != "" {
+		in = keepSettings(in, requestOf(s.protectors[machine].Config))
 	}
 
 	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), s.requestedName(domains[i])), in, domains[i])

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ func vmCommand() *cobra.Command {
 		Args:  cobra.MaximumNArgs(1),
 		Long: "The gateway copies the VM's disks, and then sends what has changed at every interval. The VM keeps running on its own\n" +
 			"disks. Protection continues across restarts of the gateway and of the VM, until weir protect stop.\n\n" +
-			"To change the settings, run the command again with all the flags that you want. All paths are on the gateway's host.",
+			"To change the settings, run the command again; the settings that you leave out are kept. All paths are on the gateway's host.",
 		Example:     "  weir protect vm web\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
 		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}
@@ -46,9 +47,15 @@ func vmCommand() *cobra.Command {
 		if err := o.complete(args); err != nil {
 			return err
 		}
-		if o.request.Adopt && !c.Flags().Changed("every") {
+
+		given := c.Flags().Changed
+		if !given("every") {
 			o.request.Every = 0
 		}
+		if given("exclude") {
+			o.request.Exclude = cmp.Or(o.request.Exclude, api.ExcludeNone)
+		}
+		o.request.NoFreeze = given("freeze") && !o.request.Freeze
 
 		return r.Do(func(d *client.Client) error {
 			result, err := o.protect(c, d)
@@ -68,15 +75,15 @@ func vmCommand() *cobra.Command {
 	f.BoolVar(&o.request.All, "all", false, "protect every VM that libvirt knows now or later, except those that are or were protected")
 	f.BoolVar(&o.request.Adopt, "adopt", false, "continue the machine that the cluster has for this VM, with its recovery points and settings")
 	f.BoolVar(&o.request.Once, "once", false, "with --all: do not protect later VMs, even if an earlier --all asked for that")
-	f.StringSliceVar(&o.exclude, "exclude", nil, "do not copy this `DISK`, such as vdb, uefi, or tpm to keep the TPM's keys from the standby site; may be repeated")
+	f.StringSliceVar(&o.exclude, "exclude", nil, "do not copy this `DISK`, such as vdb, uefi, or tpm to keep the TPM's keys from the standby site; may be repeated; none copies all")
 	f.DurationVar(&o.compareEvery, "compare-every", 0, "`TIME` within which all data is compared with the copy (default 7d, or the earlier setting)")
 	f.StringVar(&o.request.Machine, "as", "", "`NAME` of the machine and its group, if it should differ from the VM's")
 	f.StringVar(&o.request.Libvirt, "libvirt", "", "`URI` of the libvirt daemon (default qemu:///system)")
 	f.StringVar(&o.request.QMP, "qmp", "", "`PATH` of a QMP socket that only Weir uses, for a VM without libvirt")
-	f.BoolVar(&o.request.Freeze, "freeze", false, "have the guest agent freeze the file systems at the start of each round")
+	f.BoolVar(&o.request.Freeze, "freeze", false, "have the guest agent freeze the file systems at the start of each round; --freeze=false ends that")
 	f.BoolVar(&o.request.PlainCopy, "plain-copy", false, "accept that disks which libvirt or QEMU encrypts are stored decrypted at both sites")
 	f.StringVar(&o.request.GuestAgent, "guest-agent", "", "`PATH` of the guest agent's socket, for --freeze with --qmp")
-	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it (default: the setting scratch, or /var/tmp)")
+	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it, and DIR:none does not (default: the setting scratch, or /var/tmp)")
 	f.StringVar(&o.request.LocalCopy, "local-copy", "", "`MODE`: full keeps a copy of the disks at the gateway, none only hashes (default auto: full if it fits easily)")
 	o.common.AddFlags(c)
 	return cli.WithRemoteFlags(r, c)
@@ -99,7 +106,10 @@ func (o *vmOptions) complete(args []string) (err error) {
 	o.request.Exclude, o.request.CompareEvery = strings.Join(o.exclude, ","), o.compareEvery.Seconds()
 	if i := strings.LastIndex(o.scratch, ":"); i > strings.LastIndex(o.scratch, "/") {
 		o.request.Scratch = o.scratch[:i]
-		o.request.ScratchLimit, err = cli.ParseSize(o.scratch[i+1:])
+		o.request.ScratchLimit = api.NoScratchLimit
+		if size := o.scratch[i+1:]; size != "none" {
+			o.request.ScratchLimit, err = cli.ParseSize(size)
+		}
 	}
 
 	return err
