@@ -119,6 +119,7 @@
 //	DATA/failovers/               the disks that failovers at this node have released
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node
 //	DATA/access/                  access rules of volumes; see package access
+//	DATA/closes-clones            at a node: its access rules have been converted; see docs/formats/README.md
 //	DATA/reservations/            persistent SCSI reservations
 //	DATA/clones/                  data written to clones
 //	DATA/traces/                  recorded traces

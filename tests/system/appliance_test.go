@@ -217,7 +217,7 @@ func TestAppliance(t *testing.T) {
 	ctx := testContext(t, 40*time.Minute) // a boot takes minutes on a busy machine
 	frontend := testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend})
-	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  roles:\n    up:\n      nbd: 0.0.0.0:10809\n      epoch: 200ms\n      volumes:\n        - {name: v, size: 32M}\n")
+	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  roles:\n    up:\n      nbd: 0.0.0.0:10809\n      epoch: 200ms\n      volume_hosts: all\n      volumes:\n        - {name: v, size: 32M}\n")
 	began := time.Now()
 	m.boot(t, ctx)
 	c := m.dial(t, ctx, frontend, "v")
@@ -306,7 +306,7 @@ func TestAppliances(t *testing.T) {
 	gateway := newMachine(t, image, map[int]string{10809: frontend})
 	gateway.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "gw1")+
 		"  roles:\n    gateway: {certs: /etc/weir/certs, nbd: \"0.0.0.0:10809\", epoch: 200ms, providers: [\"10.0.2.2:"+number+"\"], "+
-		"volumes: [{name: v, size: 32M}], disks: [{volume: v, kind: nbd, place: \"nbd://10.0.2.2:"+exportNumber+"/\", node: p1}]}\n")
+		"volume_hosts: all, volumes: [{name: v, size: 32M}], disks: [{volume: v, kind: nbd, place: \"nbd://10.0.2.2:"+exportNumber+"/\", node: p1}]}\n")
 
 	gateway.calls = true
 	gateway.boot(t, ctx)

@@ -35,7 +35,7 @@ func TestBucketIsASlowDisk(t *testing.T) {
 	})
 
 	settings := filepath.Join(t.TempDir(), "weir.yaml")
-	if err := os.WriteFile(settings, fmt.Appendf(nil, "s3: {url: %q, credentials: %q, lift_after: 1s, cache: 0}\n", address, s.Keys()), 0o600); err != nil {
+	if err := os.WriteFile(settings, fmt.Appendf(nil, "encryption: {new_packs: off}\ns3: {url: %q, credentials: %q, lift_after: 1s, cache: 0}\n", address, s.Keys()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 

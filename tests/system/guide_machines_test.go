@@ -175,7 +175,9 @@ func TestGuideFailoverEarlier(t *testing.T) {
 	s.fillsAfterRestart(t, ctx, group, clone+"-3")
 
 	s.page.Await("clone delete", 0)
+	s.page.Run("group grant")
 	s.page.Run("group restore")
+	s.back.Take("group grant")
 	s.back.Take("group restore")
 	wantCPUs(t, ctx, s.gw2, 3)
 	waitDisks(t, ctx, s.gw2, "web")

@@ -100,6 +100,7 @@ func TestGuideFailover(t *testing.T) {
 		t.Errorf("the server's disk follows again: %s", out)
 	}
 
+	s.back.Run("group grant")
 	s.back.Run("group restore")
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 2)
 	weir(t, ctx, s.gw2, "restore", "web", "--at", "good", "--yes") // the page's advice for a newest point that is bad

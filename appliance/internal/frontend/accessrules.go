@@ -292,7 +292,7 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 }
 
 // MissingHypervisorRule is access.Table.MissingHypervisorRule for the clones at a provider node.
-func (s *Servers) MissingHypervisorRule(group, volume ident.UUID, _ bool) (host string) {
+func (s *Servers) MissingHypervisorRule(group, volume ident.UUID) (host string) {
 	if s.proc.CheckStarted() != nil { // the rules are not loaded yet
 		return ""
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -55,7 +56,9 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has started", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
-	out.Warning = warnIfUnchecked(g, name, file)
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // the importer watches a regular file itself
+		out.Warning = warnIfUnchecked(g, name, file)
+	}
 	out.Notes = append(importMachine(ctx, g, name, in.Source), closedNote(g, v)...)
 
 	for _, t := range trims {

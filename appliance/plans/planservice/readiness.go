@@ -252,7 +252,7 @@ func (s *Service) checkAccess(f *findings, group string, g *rpc.GroupStatus) {
 	id, _ := rpc.ToUUID(g.GetGroup()) // the cluster's IDs are valid
 	for _, v := range g.GetVolumes() {
 		volume, _ := rpc.ToUUID(v.GetVolume())
-		if host := s.MissingRule(id, volume, g.GetMachine().GetKind() != ""); host != "" {
+		if host := s.MissingRule(id, volume); host != "" {
 			// No command is given for the change, because a new list of hosts disconnects those
 			// that it leaves out.
 			f.warn("The access rules of volume %s of %s keep the hypervisor from writing to its clones, so a drill or a failover to an "+

@@ -76,7 +76,7 @@ func TestReadinessProblems(t *testing.T) {
 	})
 
 	scenario(t, "access rules", func(s *fakeSite) {
-		s.service.MissingRule = func(group, _ ident.UUID, _ bool) string {
+		s.service.MissingRule = func(group, _ ident.UUID) string {
 			if bytes.Equal(group[:], s.db.Group) {
 				return "unix"
 			}

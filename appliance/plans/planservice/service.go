@@ -58,7 +58,7 @@ type Service struct {
 
 	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "".
 	// It is set before Start, and may be nil.
-	MissingRule func(group, volume ident.UUID, machine bool) string
+	MissingRule func(group, volume ident.UUID) string
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	trials  fileTrials

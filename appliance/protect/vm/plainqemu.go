@@ -182,6 +182,7 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 
 		b.fill(&d)
 		d.Image = q.absolute(d.Image)
+		d.Encrypted = b.Node.Image.Encrypted
 		inv.Disks = append(inv.Disks, d)
 	}
 

@@ -12,7 +12,7 @@
 // # JSON records are stored twice
 //
 // The absence of a small file can have a meaning: without revert.json no revert is unfinished,
-// without protection.json a group is an ordinary one, and without access rules every host may
+// without protection.json a group is an ordinary one, and without access rules no host may
 // attach. Listing these files in the checkpoint would detect their loss, but could not repair it,
 // and would not cover the files outside a group's directory. Each record (docs/formats/README.md)
 // is therefore two files with a checksum and a generation.
