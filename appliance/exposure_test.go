@@ -50,7 +50,7 @@ func TestNewVolumesGetASecret(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 
-	image := filepath.Join(t.TempDir(), "image")
+	image := filepath.Join(t.TempDir(), "image.raw")
 	ok(nil, os.WriteFile(image, make([]byte, 1<<20), 0o600))
 	expect := func(v api.Volume, users int) {
 		t.Helper()

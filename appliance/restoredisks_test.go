@@ -146,8 +146,8 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	}
 }
 
-// Disks without a record of their volume are told apart by their content. Only the gateway that has
-// had the group can do that before it takes the group.
+// Disks without a record of their volume are told apart by their content. A gateway does that before
+// it takes the group.
 func TestSwappedDisksWithoutSidecars(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	ok(x.g1.migrations.StartMigration(ctx, "shop", api.MigrationStart{}))
@@ -169,22 +169,17 @@ func TestSwappedDisksWithoutSidecars(t *testing.T) {
 	term := x.shops()[0].GetTerm()
 	_, here := x.g1.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, Disks: map[string]string{"web": db, "db": web}})
 
-	if now := x.shops()[0].GetTerm(); now != term {
-		t.Errorf("the term is %d, and was %d", now, term)
-	}
-
 	for _, err := range []error{here, x.restore("web", "db", "db", "web")} {
 		if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "seem to be swapped") {
 			t.Fatalf("swapped disks: %v", err)
 		}
 	}
 
-	x.from = shownGroup(x.g1, "shop").ID
-	testenv.Until(t, "both sites say that g2 holds the group without protecting it", func() bool {
-		g, _ := x.node.overview.Status().Group(x.from)
-		return strings.Contains(g.Recovery.Reason, "gateway g2 lacks group shop") && shownGroup(x.g1, "shop").Recovery.AtRisk()
-	})
+	if now := x.shops()[0].GetTerm(); now != term {
+		t.Errorf("the term is %d, and was %d", now, term)
+	}
 
+	x.from = shownGroup(x.g1, "shop").ID
 	ok(nil, x.restore("web", "web", "db", "db"))
 	hasBlock(t, x.g2, "web", 1)
 

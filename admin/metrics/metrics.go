@@ -66,7 +66,7 @@ var (
 	pendingBMetric = gauge("pending_bytes", "Bytes in epochs sealed and not committed.", "group")
 	logUsedMetric  = gauge("log_used_bytes", "Write log in use.", "group")
 	logMaxMetric   = gauge("log_budget_bytes", "Write log budget.", "group")
-	wireMetric     = counter("wire_bytes_total", "Bytes of the provider connection as sent, before TLS.", "group", "direction")
+	wireMetric     = counter("wire_bytes_total", "The group's bytes on the connections to the provider, before TLS.", "group", "direction")
 	savedMetric    = gauge("saved_bytes", "Committed data, without discards and zeroing, minus bytes sent.", "group")
 	pointMetric    = gauge("point_committed", "Last sequence of the newest committed point.", "group")
 	lagMetric      = gauge("lag_seconds", "Age of the oldest write that is not committed. At a provider it is what the gateway reports, and NaN while it does not.", "group")

@@ -99,10 +99,11 @@ func (l *leader) restore(name string) error {
 	return l.take(gateway(name), idOf(name), &rpc.OpenSessionRequest{Replace: true})
 }
 
-// failOver leaves web running on a clone at p1.
+// failOver leaves web running on a clone at p1, and grants it to gateway dr.
 func (l *leader) failOver() {
 	l.want(l.take(p1, chain.FailedOver(l.web), &rpc.OpenSessionRequest{Replace: true}), nil)
 	l.want(l.change(p1, func(m *rpc.MachineRecord) { m.Live.Clone, m.Live.Running = "c", true }), nil)
+	l.want(l.apply(l.Grant(l.web, "dr", false)), nil)
 }
 
 func TestOneLivePlace(t *testing.T) {

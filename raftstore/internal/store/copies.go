@@ -129,9 +129,11 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	if err := s.allowPlace(st); err != nil {
 		return nil, false, err
 	}
-	gateway, _ := s.OwnerOf(st.Group)
-	if err := s.CheckUnlisted(st, gateway); err != nil {
-		return nil, false, err
+	if s.opt.Unlisted != nil {
+		gateway, _ := s.OwnerOf(st.Group)
+		if err := s.CheckUnlisted(st, gateway); err != nil {
+			return nil, false, err
+		}
 	}
 
 	if b, created, err = disk.OpenBacking(ctx, st, isNew); err != nil {
