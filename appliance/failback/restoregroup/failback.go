@@ -287,6 +287,9 @@ func (s *FailbackService) Failback(_ context.Context, group string) (api.Failbac
 	return f.describe(), nil
 }
 
+var errTakingOver = api.Advise(fmt.Errorf("%w: this gateway is already taking the group over", api.ErrConflict),
+	"that cannot be canceled; wait until it has finished")
+
 // StopFailback implements admin.Failbacks.
 func (s *FailbackService) StopFailback(ctx context.Context, groupName string) error {
 	f, err := s.failbackOf(groupName)
@@ -294,13 +297,13 @@ func (s *FailbackService) StopFailback(ctx context.Context, groupName string) er
 		return err
 	}
 	if st := f.describe(); st.State == api.FailbackReturning && st.Error == "" {
-		return fmt.Errorf("%w: the group was handed over, and is being taken over", api.ErrConflict)
+		return errTakingOver
 	}
 
 	f.cancel()
 	<-f.joined
 	if f.g.Record.Get().Act == group.ActRestore {
-		return fmt.Errorf("%w: the group was handed over, and is being taken over", api.ErrConflict)
+		return errTakingOver
 	}
 
 	failbacksOf(f.g).forget()

@@ -66,7 +66,7 @@ func (s *Store) CheckUnlisted(spec disk.Spec, gateway string) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: %s is outside the standby directory %s of node %s; choose a path there, or add the place to the node's setting disk_places; %s",
+	return fmt.Errorf("%w: %s is outside the standby directory %s of node %s; choose a path there, add the disk at the node itself, or add the place to the node's setting disk_places; %s",
 		disk.ErrPlace, spec.Place, dirs[len(dirs)-1], s.raft.Name(),
 		shell.Step("for another standby directory, run on the node", "weir cluster defaults --standby DIR"))
 }

@@ -247,7 +247,7 @@ func groupGrant(r *cli.Remote) *cobra.Command {
 		Short: "Allow another gateway to read and take over a group",
 		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a provider node. The gateway may then read the group's recovery points, and take the group over at any time.\n" +
-			"A gateway without volumes needs no grant for a group whose own gateway is gone or has cut it over.",
+			"A replacement under the name of the group's gateway needs no grant, and neither does a host of the same site for a VM.",
 		Example:     "  weir group grant gw1/shop --to gw2",
 		Annotations: cli.Properties{Target: cli.TheNode}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Granted, error) {
