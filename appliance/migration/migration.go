@@ -406,6 +406,8 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	if err := x.cutOver(ctx, func(c *cutover) migrate.System { return c }, report); err != nil {
 		return api.Migration{}, err
 	}
+
+	x.g.Cluster.SendReport(ctx) // the advice continues at a node, which must know that the group has moved
 	return x.show(ctx)
 }
 

@@ -60,7 +60,11 @@ func TestLimitChanges(t *testing.T) {
 	}
 
 	c, done := pipe()
-	testenv.Until(t, "the first bytes are sent", func() bool { return traffic.Sent.Load() > 0 })
+	testenv.Until(t, "the write waits for the limit", func() bool {
+		traffic.Limit.mu.Lock()
+		defer traffic.Limit.mu.Unlock()
+		return !traffic.Limit.heldUntil.IsZero()
+	})
 	_ = c.Close()
 
 	if err := <-done; !errors.Is(err, net.ErrClosed) {

@@ -191,6 +191,14 @@ func memberAddresses(st *rpc.StatusReply) []string {
 	return l
 }
 
+// SendReport sends this gateway's report now, so that the next command at a node does not precede
+// it. After a failure, the next poll sends it.
+func (c *Client) SendReport(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	_, _ = c.Calls.Status(ctx, c.self.Request())
+}
+
 func (c *Client) poll(ctx context.Context) {
 	timeout := pollTimeout + 2*c.line.RoundTrip()
 	call, cancel := context.WithTimeout(ctx, timeout)
