@@ -26,7 +26,10 @@ type readReply struct {
 func (s *Supervisor) readPartner(path string, p []byte, off int64) bool {
 	seen := s.seen.Load()
 	c, other := seen.session, seen.view.Partner
-	if c == nil || other == nil || other.State != vote.Stale && other.State != vote.Paired && other.State != vote.Resyncing {
+	if c == nil || other == nil {
+		return false
+	}
+	if other.State != vote.Stale && other.State != vote.Paired && other.State != vote.Resyncing {
 		return false
 	}
 

@@ -86,7 +86,9 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 		return err
 	}
 
-	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]bool)
+	c.Calls = rpc.NewProviderClient(c.Conn)
+	c.identity = l
+	c.mu.groupClients = make(map[*rpc.Client]bool)
 	if local == nil { // reads of points cross the link between the sites
 		c.Calls = blocksync.NewProviderClient(c.Conn)
 	}

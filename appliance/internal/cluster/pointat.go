@@ -325,7 +325,7 @@ func (s pointSelector) assemble(ctx context.Context, search findings) (*rpc.Poin
 			return nil, s.assemblyError(found, fmt.Errorf("%w: the journal has lost it meanwhile", api.ErrConflict))
 		}
 
-		// For a point that is not stored, a slow or older node leaves the gateway's time to an estimate.
+		// The gateway's time of the offered point may have been an estimate, so it is checked again.
 		if assembled := reply.GetAssembled(); assembled != nil && s.isTooNew(assembled) {
 			return nil, s.lateError(assembled)
 		} else if assembled != nil {

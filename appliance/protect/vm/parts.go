@@ -58,7 +58,8 @@ func (s *Source) readParts(ctx context.Context, inv inventory) (p parts, warning
 		warnings = append(warnings, fmt.Sprintf("%s is not protected (%v); to accept that, protect the VM with --exclude %s", what, why, name))
 	}
 
-	if p.partFiles = inv.parts; p.loader.Path == "" && p.state == "" && p.noTPM == nil {
+	p.partFiles = inv.parts
+	if p.loader.Path == "" && p.state == "" && p.noTPM == nil {
 		return parts{}, nil
 	}
 
