@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/machine/blockstat"
 	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target"
@@ -56,7 +57,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has started", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
-	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() { // the importer watches a regular file itself
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() && !blockstat.Counts(file) { // the importer watches other sources itself
 		out.Warning = warnIfUnchecked(g, name, file)
 	}
 	out.Notes = append(importMachine(ctx, g, name, in.Source), closedNote(g, v)...)

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/appliance/machine/blockstat"
 	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -144,25 +145,25 @@ func (d *disk) statFile(path string) (stamp, writeMark string, err error) {
 	}
 
 	d.Changed, d.OnDevice = time.Now(), true
-	sysfs := sysfsOf(st)
-	counters, err := readCounters(sysfs)
+	sysfs := blockstat.Dir(st.Rdev)
+	counters, err := blockstat.Of(st.Rdev)
 	if err != nil {
 		return "", "", err
 	}
-	if counters[sectorsWritten] != "0" {
-		writeMark = path + " " + counters[sectorsWritten]
+	if counters.Written != "0" {
+		writeMark = path + " " + counters.Written
 	}
 
 	// udev changes the times of the device file after each writer, so they count only for a device
 	// without counters. The counters start again with each boot and each activation, which gives
 	// the device a new inode and a new sequence number.
-	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && countsRequests(path) {
+	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && blockstat.Counts(path) {
 		sequence, _ := os.ReadFile(sysfs + "diskseq") // not for a partition, or before Linux 5.15
 		size, _ := os.ReadFile(sysfs + "size")
 		stamp = fmt.Sprintf("%s %d %d %s", path, st.Rdev, st.Ino, bytes.Fields(slices.Concat(boot, sequence, size)))
 	}
 
-	return stamp + " " + counters[sectorsWritten] + " " + counters[sectorsDiscarded], writeMark, nil
+	return stamp + " " + counters.Written + " " + counters.Discarded, writeMark, nil
 }
 
 func later(a, b time.Time) time.Time {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/weirstor/weir/appliance/machine/blockstat"
 	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/intercept/durable"
@@ -124,7 +125,7 @@ func WriteStamp(path string) (string, error) {
 	switch {
 	case !d.OnDevice:
 		return mark, err
-	case !countsRequests(path):
+	case !blockstat.Counts(path):
 		return "", fmt.Errorf("the kernel does not count the writes to %s", path)
 	}
 	return stamp, err

@@ -5,6 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal,
@@ -173,6 +176,40 @@ func TestSourceThatChangesDuringTheCopy(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", source, err, ErrBusy)
 		}
 
+		_ = src.Close()
+		release()
+	}
+}
+
+// The writer keeps the device open, so its write is only in the cache when the copy ends.
+func TestDeviceThatChangesDuringTheCopy(t *testing.T) {
+	testenv.NeedRoot(t, "for a loop device")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	device, err := harness.OpenLoop(t.Context(), filepath.Join(newSample(t).dir, "disk.img"))
+	must(err)
+	defer device.Close()
+	writer, err := os.OpenFile(device.Name(), os.O_WRONLY, 0)
+	must(err)
+	defer writer.Close()
+
+	for _, want := range []error{nil, ErrBusy} {
+		src, release, err := NewBudget(0).Open(t.Context(), Options{}, device.Name(), func(bool) {})
+		must(err)
+		if want != nil {
+			_, err := writer.WriteString("changed")
+			must(err)
+		}
+
+		err = Copy(t.Context(), &slab{content: make([]byte, src.Size())}, src, func(int64, int64) {})
+		if !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
 		_ = src.Close()
 		release()
 	}

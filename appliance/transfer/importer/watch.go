@@ -1,10 +1,11 @@
 package importer
 
 import (
-	"errors"
 	"fmt"
 	"syscall"
 	"time"
+
+	"github.com/weirstor/weir/appliance/machine/blockstat"
 )
 
 // watch detects that the files of a source are written while they are read. Unlike a lease, it
@@ -26,11 +27,13 @@ func unwatched(src Source) (Source, watch) {
 }
 
 // fileState changes with each write to a file. Unlike the modification time, the inode's change
-// time cannot be set back.
+// time cannot be set back. A block device has only counters, because udev changes its times.
 type fileState struct {
 	inode   uint64
 	size    int64
 	changed syscall.Timespec
+
+	written, discarded string
 }
 
 // The precision of file times: a tick of the kernel, or 2 s where they have no fraction.
@@ -39,8 +42,8 @@ const (
 	fileTimeStepCoarse = 2 * time.Second
 )
 
-// add begins to watch a regular file. It ignores anything else, and a path that cannot be opened,
-// which its reader reports.
+// add begins to watch a file or block device. It ignores a path that cannot be opened, which its
+// reader reports.
 func (w watch) add(path string) {
 	if w == nil {
 		return
@@ -81,18 +84,19 @@ func stateOf(path string) (fileState, error) {
 	}
 	defer f.Close()
 
-	// A write through mmap changes the time only if its page was clean. A file system that cannot
-	// sync is read-only.
+	// A write through mmap changes the time only if its page was clean, and a device counts a write
+	// only when it leaves the cache. A file system that cannot sync is read-only.
 	_ = f.Sync()
 
 	info, err := f.Stat()
 	if err != nil {
 		return fileState{}, err
 	}
-	if !info.Mode().IsRegular() {
-		return fileState{}, errors.ErrUnsupported
-	}
 
 	st := info.Sys().(*syscall.Stat_t)
+	if !info.Mode().IsRegular() {
+		counters, err := blockstat.Of(st.Rdev)
+		return fileState{written: counters.Written, discarded: counters.Discarded}, err
+	}
 	return fileState{inode: st.Ino, size: st.Size, changed: st.Ctim}, nil
 }
