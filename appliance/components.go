@@ -167,7 +167,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine
-	s.clusterNode.Revocations = clustersettings.RestoredRevocations(p.Config.Data)
+	s.clusterNode.Revocations, s.clusterNode.MinimumDays = clustersettings.Restored(p.Config.Data)
 
 	s.clusterNode.PlanMover = struct {
 		*planservice.Service

@@ -11,7 +11,8 @@ import (
 )
 
 func TestStoredRevocationsAndLocks(t *testing.T) {
-	cmd, err := meta.Decode(RestoredRevocations("testdata"))
+	revocations, _ := Restored("testdata")
+	cmd, err := meta.Decode(revocations)
 	bans := []meta.Ban{{Subject: meta.Subject{Role: "gateway", Name: "gw2"}, Before: 1000}}
 	if keys, ok := cmd.(*meta.SetKeys); !ok || !slices.Equal(keys.Bans, bans) {
 		t.Errorf("revocations: %+v, %v", cmd, err)

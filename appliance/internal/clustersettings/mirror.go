@@ -148,11 +148,12 @@ func decodeOrEmpty(text []byte) (s settings) {
 	return s
 }
 
-// RestoredRevocations returns the revocations of a backup that was restored to a data directory,
-// until the node has applied them.
-func RestoredRevocations(data string) []byte {
+// Restored returns the settings that a new cluster needs from its first moment, from a backup that
+// was restored to a data directory. They are zero once the node has applied the backup.
+func Restored(data string) (revocations []byte, minimumDays uint32) {
 	text, _ := os.ReadFile(filepath.Join(data, backup.RestoredClusterFile)) // Sync reports a damaged file
-	return decodeOrEmpty(text).Revocations
+	s := decodeOrEmpty(text)
+	return s.Revocations, s.MinimumDays
 }
 
 const contents = "the revocations, the locks, the recovery plans, the sites, the defaults and the minimum retention"

@@ -29,6 +29,7 @@ type Node struct {
 
 	PlanMover   raftstore.PlanMover // set before Start
 	Revocations []byte              // set before Start
+	MinimumDays uint32              // set before Start; 0: that of the configuration
 	Seeds       *seed.Set           // set before Start
 }
 
@@ -71,7 +72,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Bootstrap:         s.proc.Config.Bootstrap,
 		ReplicationFactor: s.proc.Config.Replicas,
 		KeepLast:          s.proc.Config.KeepLast,
-		MinimumDays:       uint32(s.proc.Config.MinimumDays),
+		MinimumDays:       cmp.Or(s.MinimumDays, uint32(s.proc.Config.MinimumDays)),
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
 		Now:               s.proc.Clock.Now,
