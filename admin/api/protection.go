@@ -163,6 +163,7 @@ type ProtectorReport struct {
 	Removed  bool     `json:"removed,omitempty" doc:"after an order to stop: nothing is left on the source"`
 	Checked  bool     `json:"checked,omitempty" doc:"the open round has completed its checks, and found no difference"`
 	Paused   string   `json:"paused,omitempty" doc:"the pause for which the machine has been released"`
+	Stopped  string   `json:"stopped,omitempty" doc:"the request with check_stop for which the machine was found to be stopped and unchanged"`
 	Seen     string   `json:"seen,omitempty" doc:"version of the orders that the protector has; while they are current, the reply waits for up to two seconds"`
 
 	Parked ParkedPeriod `json:"parked,omitzero" doc:"only from the gateway's own protectors"`
@@ -186,6 +187,9 @@ type ProtectorOrders struct {
 	Pause   string  `json:"pause,omitempty" doc:"names a pause: end the round, release the machine, and begin no round while this is set"`
 
 	FailedOver bool `json:"failed_over,omitempty" doc:"with promoted, for a server: it was failed over, so its source must no longer serve"`
+	Moved      bool `json:"moved,omitempty" doc:"with promoted, for a server: it was cut over, so its source must power off"`
+
+	CheckStop bool `json:"check_stop,omitempty" doc:"for a server: in place of a round, the request asks whether the source has stayed stopped since its last round"`
 
 	Compare bool `json:"compare,omitempty" doc:"a background check is pending; a round is due when this becomes true"`
 

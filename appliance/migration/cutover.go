@@ -245,10 +245,15 @@ func (c *cutover) Resume() error {
 		c.g.Path.SetSpan(intercept.Span{})
 	}
 	c.g.Path.Release()
+
+	var stopped error
 	if c.resumeSource != nil {
 		c.resumeSource()
+		if m := c.g.Summary().Protection; m != nil && m.State == api.ProtectionOffline {
+			stopped = fmt.Errorf("machine %s stays stopped until its protector reaches the gateway", c.g.Name)
+		}
 	}
-	return c.g.Hooks.Run(context.Background(), group.HookResume)
+	return errors.Join(stopped, c.g.Hooks.Run(context.Background(), group.HookResume))
 }
 
 func (c *cutover) Hold(context.Context) error {
@@ -355,9 +360,20 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 	return nil
 }
 
-// Verify compares the state hashes of gateway and provider. For an instant cutover it also checks
-// again that the node can serve the clone, because serving begins only after the fence.
+// Verify checks the destination, and then, as close to the fence as possible, that a protected
+// machine has not written since its last round.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
+	if err := c.verifyDestination(ctx, point); err != nil || c.g.Protector() == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	return c.g.Protector().CheckStopped(ctx)
+}
+
+// verifyDestination compares the state hashes of gateway and provider. For an instant cutover it
+// also checks again that the node can serve the clone, because serving begins only after the fence.
+func (c *cutover) verifyDestination(ctx context.Context, point string) error {
 	id := c.g.Path.ID()
 	p, err := c.verifiedPoint(ctx, id, point)
 	if err != nil {

@@ -198,7 +198,7 @@ func (s *PlanMover) checkSourceStops(g *group.Group) error {
 		return err
 	}
 
-	if m := g.Summary().Protection; m != nil && !m.Ended() && m.Kind != api.SourceVM { // a cutover pauses a VM, but only copies other machines
+	if m := g.Summary().Protection; m != nil && !m.Ended() && m.Kind == api.SourceOther { // a cutover stops only VMs and servers
 		return api.Advise(fmt.Errorf("%w: Weir cannot stop machine %s before its copy starts", api.ErrConflict, g.Name),
 			"install a hook as %s that stops its applications and frees its addresses", hook)
 	}

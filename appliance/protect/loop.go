@@ -74,6 +74,7 @@ type loop struct {
 	cancel   context.CancelCauseFunc
 	failure  string // of the latest step
 	failed   string // the request for which that step ran
+	checked  string // the latest request for which the machine was found to be stopped
 	warnings []string
 	findings []string // the warnings of the latest sealed round
 	parked   api.ParkedPeriod
@@ -198,6 +199,11 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 		return func(ctx context.Context) error { return l.release(ctx, orders.Pause) }, s.retryAt
 	case orders.Pause != "":
 		return nil, time.Now().Add(idleWait)
+	case orders.Request != s.tried && orders.CheckStop:
+		return func(context.Context) error {
+			s.tried = orders.Request
+			return l.checkStopped(orders.Request)
+		}, time.Time{}
 	case orders.Request != "" && orders.Request != s.tried:
 		return round, time.Time{}
 	case orders.Quiesce:
@@ -349,6 +355,22 @@ func (l *loop) setRound(r *Round, cancel context.CancelCauseFunc) {
 	l.round, l.cancel = r, cancel
 }
 
+// checkStopped has the next report confirm the request if the machine is still stopped.
+func (l *loop) checkStopped(request string) error {
+	c, ok := l.Source.(StopChecker)
+	if !ok {
+		return errors.New("this protector cannot stop its machine")
+	}
+	if err := c.CheckStopped(); err != nil {
+		return err
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.checked = request
+	return nil
+}
+
 // release frees the machine for its administrator. The next report confirms the pause.
 func (l *loop) release(ctx context.Context, pause string) error {
 	if r, ok := l.Source.(Releaser); ok {
@@ -393,6 +415,9 @@ func (l *loop) report(ctx context.Context) {
 		if l.orders.Pause == l.released {
 			in.Paused = l.released
 		}
+		if l.orders.Request == l.checked {
+			in.Stopped = l.checked
+		}
 		if l.round != nil {
 			l.round.progress(&in)
 		}
@@ -427,12 +452,19 @@ func (l *loop) setOrders(orders api.ProtectorOrders) {
 	if l.round != nil && orders.Request != "" {
 		l.round.awaited.Store(true)
 	}
+	round := l.round
 	l.mu.Unlock()
 
-	if orders.Stop != "" {
+	switch {
+	case orders.Stop != "":
 		l.interrupt(fmt.Errorf("machine %s was %s", l.Machine, orders.Stop))
-	} else if orders.Pause != "" {
+	case orders.Pause != "":
 		l.interrupt(errPaused)
+	case round == nil:
+	case round.Last && !orders.Quiesce: // the machine must not stay stopped until the round ends
+		l.interrupt(errors.New("the cutover was rolled back"))
+	case !round.Last && orders.Quiesce && round.isWaiting(): // it may never end while the machine writes
+		l.interrupt(errors.New("the last round of a cutover replaces this one"))
 	}
 
 	if changed {

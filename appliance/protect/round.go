@@ -108,6 +108,12 @@ func (r *Round) Waiting(reason string) {
 	r.waiting = reason
 }
 
+func (r *Round) isWaiting() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.waiting != ""
+}
+
 // progress fills in the fields of a report that describe the round.
 func (r *Round) progress(in *api.ProtectorReport) {
 	r.mu.Lock()

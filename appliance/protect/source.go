@@ -41,6 +41,13 @@ type Quiescer interface {
 	Resume(ctx context.Context) error
 }
 
+// StopChecker is a Quiescer whose machine may write again without Resume, as after a reboot.
+type StopChecker interface {
+	// CheckStopped returns an error unless the machine is stopped, and has not written since its
+	// last round. A cutover asks for this just before its fence.
+	CheckStopped() error
+}
+
 // Releaser is a Source that can obstruct the machine's administrator even between rounds.
 type Releaser interface {
 	// Release is called when a pause begins, after the open round has ended. It is retried until it

@@ -69,7 +69,9 @@ func startDatabaseMachine(t *testing.T, ctx context.Context, disk guest.Disk) *d
 			out, _ := harness.Run(context.Background(), "tail", "-n", "40", console)
 			t.Logf("the source's console:\n%s", out)
 		}
-		m.libvirt.Virsh(t, "destroy", "db") // which ends the connection that listenRows waits for
+		// This ends the connection that listenRows waits for. It fails if a cutover has powered the
+		// guest off.
+		_, _ = m.libvirt.TryVirsh("destroy", "db")
 	})
 
 	m.awaitTransactions(30)
@@ -93,17 +95,6 @@ func (m *databaseMachine) awaitTransactions(n int64) {
 func (m *databaseMachine) agent(command string) string {
 	m.t.Helper()
 	return m.libvirt.Virsh(m.t, "qemu-agent-command", "--timeout", "60", "db", command)
-}
-
-// stopDatabase has PostgreSQL shut down, and waits until it has.
-func (m *databaseMachine) stopDatabase() {
-	m.t.Helper()
-	const script = "kill -INT $(head -1 /mnt/data/postmaster.pid); while [ -e /mnt/data/postmaster.pid ]; do sleep 0.2; done"
-	var started struct{ Return struct{ PID int } }
-	m.must(json.Unmarshal([]byte(m.agent(fmt.Sprintf(`{"execute":"guest-exec","arguments":{"path":"/bin/sh","arg":["-c",%q]}}`, script))), &started))
-	testenv.Until(m.t, "PostgreSQL has stopped", func() bool {
-		return strings.Contains(m.agent(fmt.Sprintf(`{"execute":"guest-exec-status","arguments":{"pid":%d}}`, started.Return.PID)), `"exited":true`)
-	})
 }
 
 // checkCopy boots the machine from the definition that the gateway prints after its cutover, on

@@ -40,7 +40,7 @@ func (m *databaseMachine) exec(script string) string {
 }
 
 // TestProtectedDatabaseServer protects a running database server from within, boot disk included,
-// and cuts it over.
+// and cuts it over under load.
 //
 //weir:heavy
 func TestProtectedDatabaseServer(t *testing.T) {
@@ -55,7 +55,6 @@ func TestProtectedDatabaseServer(t *testing.T) {
 	// The agent gets most of the only processor until the first copy is complete, which shortens
 	// the test.
 	t.Log(m.exec("renice -n -15 $$; mount -t bpf bpf /sys/fs/bpf\n" + strings.Replace(e.Command, "sudo ", "", 1) + " --max-pause 10s\n" + startAgent))
-	defer func() { t.Log(m.exec("cat /run/agent.log")) }()
 
 	var p api.Protection
 	advance := func(state string, reached func(before api.Protection) bool) {
@@ -87,8 +86,9 @@ func TestProtectedDatabaseServer(t *testing.T) {
 	stage("the server is protected")
 
 	weir(t, ctx, d, "migrate", "start", "db", "--wait")
-	m.stopDatabase()
+	t.Log(m.exec("cat /run/agent.log"))
 	weir(t, ctx, d, "migrate", "cutover", "db")
+	testenv.Until(t, "the server has powered off", func() bool { return m.libvirt.Virsh(t, "domstate", "db") == "shut off" })
 	stage("the cutover")
 	m.checkCopy(d)
 }

@@ -48,6 +48,7 @@ type serverRig struct {
 
 	shell    int // the port of this machine that leads to a shell in the guest
 	powerOff func()
+	off      <-chan struct{}   // closed when the guest has ended
 	checked  map[uint64]uint64 // the number of writes in each recovery point, by its end
 
 	inconsistent func(point uint64, err error) // fails the test, unless it is replaced
@@ -167,6 +168,7 @@ func (r *serverRig) boot(further ...string) {
 		}
 	}()
 
+	r.off = ended
 	r.powerOff = func() { cancel(); <-ended }
 	r.t.Cleanup(r.powerOff)
 

@@ -159,7 +159,7 @@ func (r *serverRig) cutOver() {
 	r.weir("migrate", "start", "db", "--wait")
 	r.sh("echo the last unsynced write >/mnt/nvme0n1/last; echo the write to a loop device >/mnt/inner/last")
 	r.weir("migrate", "cutover", "db")
-	r.awaitRemoval()
+	r.awaitPowerOff()
 	disk, err := os.ReadFile(filepath.Join(standby, "db-nvme0n1.raw"))
 	r.must(err)
 

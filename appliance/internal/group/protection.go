@@ -36,6 +36,9 @@ type Protector interface {
 	// Quiesce has the source stopped, and returns with a hold once its last round is sealed. resume
 	// undoes both, also after an error.
 	Quiesce(ctx context.Context) (resume func(), err error)
+	// CheckStopped has a server's agent confirm that the server has not written since Quiesce. For
+	// other machines it does nothing.
+	CheckStopped(ctx context.Context) error
 	// InFirstCopy reports whether the provider has no sealed round yet.
 	InFirstCopy() bool
 	// PointAge returns the age of the newest committed round, or 0 if there is none or the copy was

@@ -254,6 +254,10 @@ func (m *machine) Verify(ctx context.Context, volumes []*intercept.Volume, repor
 
 // PrepareCutover implements group.Protector.
 func (m *machine) PrepareCutover(ctx context.Context, report func(api.Progress)) error {
+	if err := m.checkAgentStops(); err != nil {
+		return err
+	}
+
 	err := m.compare(ctx, m.path.Volumes(), report)
 	m.mu.Lock()
 	m.prepared = err == nil

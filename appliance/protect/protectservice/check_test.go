@@ -1,6 +1,7 @@
 package protectservice
 
 import (
+	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -111,6 +112,21 @@ func TestUntrackedChange(t *testing.T) {
 			s.busy.Store(false)
 			r.must(errorOf(r.Quiesce(r.t.Context())))
 			r.expect(s.last.Load() == 0, "the stopped machine had to wait for a check")
+		},
+		"rollback of a machine that stays busy": func(r *rig) {
+			s := newBlindSource()
+			s.busy.Store(true)
+			r.run(s, false)
+			r.must(r.PrepareCutover(r.t.Context(), quiet))
+
+			ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+			defer cancel()
+			resume, err := r.Quiesce(ctx)
+			r.expect(err != nil && s.inLast.Load(), "the last round waits for one that cannot end")
+
+			resume()
+			time.Sleep(time.Minute)
+			r.expect(!s.inLast.Load(), "the last round continues after the rollback")
 		},
 		"busy old protector": func(r *rig) {
 			s := newBlindSource()

@@ -62,9 +62,9 @@ func (s *Service) EndedBeforeRestore(home *group.Home) bool {
 	return r != nil && r.Ended != ""
 }
 
-// ordersFor is like m.receive, but also informs a server's agent of a failover. The gateway itself
-// cannot distinguish that from a takeover by another gateway, after which the server must keep
-// serving.
+// ordersFor is like m.receive, but also informs a server's agent of a cutover or a failover. The
+// gateway itself cannot distinguish a failover from a takeover by another gateway, after which the
+// server must keep serving.
 func (s *Service) ordersFor(ctx context.Context, m *machine, in api.ProtectorReport) (api.ProtectorOrders, error) {
 	orders, err := m.receive(ctx, in)
 	if err != nil || orders.Stop != api.ProtectionPromoted || m.stored.Load().Kind != api.SourceServer || in.Removed {
@@ -77,8 +77,12 @@ func (s *Service) ordersFor(ctx context.Context, m *machine, in api.ProtectorRep
 	}
 
 	g, err := entry.Serving()
-	if err != nil || g.Diverged.Get() == nil || errors.Is(g.Diverged.Get(), group.ErrMoved) {
+	if err != nil || g.Diverged.Get() == nil {
 		return orders, err
+	}
+	if errors.Is(g.Diverged.Get(), group.ErrMoved) {
+		orders.Moved = true
+		return orders, nil
 	}
 
 	known, err := g.Cluster.MachineRecord(ctx, g.Path.ID())

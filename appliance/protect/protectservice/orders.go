@@ -12,12 +12,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/release"
+	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/target/stall"
 )
 
 const (
 	reportWait   = 2 * time.Second        // the longest time for which a report waits for new orders
-	confirmWait  = 100 * time.Millisecond // the same while a caller waits for the next report to confirm a pause
+	confirmWait  = 100 * time.Millisecond // the same while a caller waits for the next report to confirm a pause or a stop
 	offlineAfter = 30 * time.Second       // without a call from the protector
 	warningsMax  = 16
 )
@@ -41,6 +43,7 @@ const (
 	catchUpRound             // the wait also ends if the machine writes too much for a round to be sealed
 	checkRound               // see followCheck
 	lastRound                // the source must be stopped first, so only a round that names the request serves it
+	stopCheck                // no round serves it, but a report that the source is still stopped
 )
 
 // clean makes a text from a protector safe to print and to store.
@@ -70,8 +73,13 @@ func (m *machine) receive(ctx context.Context, in api.ProtectorReport) (api.Prot
 		return api.ProtectorOrders{}, err
 	}
 
+	m.mu.Lock()
+	m.outdated = !release.Greeted(ctx)
+	checking := m.checkingStopLocked()
+	m.mu.Unlock()
+
 	wait := reportWait
-	if pause := m.pauseName(); pause != "" && pause != in.Paused {
+	if pause := m.pauseName(); checking || (pause != "" && pause != in.Paused) {
 		wait = confirmWait
 	}
 
@@ -110,7 +118,10 @@ func (m *machine) note(in api.ProtectorReport) error {
 		m.round.renewed = time.Now()
 	}
 	if i := m.requestLocked(in.Failed); i >= 0 {
-		m.answerLocked(slices.Clone(m.requests[:i+1]), m.noRoundError(in.Error))
+		m.answerLocked(slices.Clone(m.requests[:i+1]), m.failureLocked(in.Error))
+	}
+	if i := m.requestLocked(in.Stopped); i >= 0 && m.requests[i].kind == stopCheck {
+		m.answerLocked([]*request{m.requests[i]}, nil)
 	}
 	m.mu.Unlock()
 
@@ -144,11 +155,25 @@ func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 
 	if n := len(m.requests); n > 0 {
 		out.Request = m.requests[n-1].id
+		out.CheckStop = m.checkingStopLocked()
 	}
 
 	out.Compare = !m.pointFirst && m.checks.Load().comparingSoon()
 	out.Version = fmt.Sprintf("%g/%t/%s/%s/%s/%t", out.Every, out.Quiesce, out.Stop, out.Request, out.Pause, out.Compare)
 	return out, m.changed
+}
+
+// checkingStopLocked reports whether the request in the orders is a stopCheck.
+func (m *machine) checkingStopLocked() bool {
+	return len(m.requests) > 0 && m.requests[len(m.requests)-1].kind == stopCheck
+}
+
+// failureLocked returns the error for the request in the orders.
+func (m *machine) failureLocked(reason string) error {
+	if m.checkingStopLocked() {
+		return fmt.Errorf("%w: server %s may have written after its last round: %s", api.ErrUnavailable, m.name, reason)
+	}
+	return m.noRoundError(reason)
 }
 
 func (m *machine) requestLocked(id string) int {
@@ -160,7 +185,7 @@ func (m *machine) requestLocked(id string) int {
 func (m *machine) servedByLocked(id string) (served []*request) {
 	named := m.requestLocked(id)
 	for i, q := range m.requests {
-		if q.kind != lastRound || i <= named {
+		if q.kind != stopCheck && (q.kind != lastRound || i <= named) {
 			served = append(served, q)
 		}
 	}
@@ -226,7 +251,7 @@ func (m *machine) await(ctx context.Context, q *request) error {
 		if err == nil && ctx.Err() != nil {
 			err = apierr.Timeout(ctx, "machine "+m.name+" has not finished its round")
 		} else if err == nil && m.offlineLocked() {
-			err = m.noRoundError("its protector is unreachable")
+			err = m.failureLocked("its protector is unreachable")
 		} else if err == nil && q.kind == catchUpRound && m.report.Waiting != "" {
 			err = m.noRoundError(m.report.Waiting)
 		}
@@ -294,6 +319,10 @@ func (m *machine) unlessRoundFailed(ctx context.Context, err error) error {
 
 // Quiesce implements group.Protector.
 func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
+	if err := m.checkAgentStops(); err != nil { // the agent may not have reported before PrepareCutover
+		return func() {}, err
+	}
+
 	q := &request{kind: lastRound, check: m.path.Volumes()}
 	m.mu.Lock()
 	if m.prepared {
@@ -312,6 +341,29 @@ func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
 	})
 
 	return resume, err
+}
+
+// checkAgentStops refuses the cutover of a server whose agent would let it continue to write.
+func (m *machine) checkAgentStops() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.outdated || m.stored.Load().Kind != api.SourceServer {
+		return nil
+	}
+	return api.WithAdvice(fmt.Errorf("%w: the agent of server %s is too old to stop the server's writes", api.ErrConflict, m.name),
+		api.Step("install release "+release.Current+" on the server, and run there", "weir protect server "+shell.Word(m.name)))
+}
+
+// CheckStopped implements group.Protector.
+func (m *machine) CheckStopped(ctx context.Context) error {
+	if m.stored.Load().Kind != api.SourceServer {
+		return nil
+	}
+	if err := m.await(ctx, &request{kind: stopCheck}); err != nil {
+		return err
+	}
+	m.release()
+	return nil
 }
 
 // removalWait is how long a stop waits for the protector to clean the source.

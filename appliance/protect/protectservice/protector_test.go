@@ -61,6 +61,7 @@ type blindSource struct {
 	busy     atomic.Bool // rounds cannot be sealed
 	broken   atomic.Bool // only the last round of a cutover succeeds
 	released atomic.Bool
+	inLast   atomic.Bool  // the last round of a cutover is running
 	compared atomic.Int64 // disks
 	last     atomic.Int64 // bytes that the last round of a cutover had to check
 }
@@ -89,6 +90,8 @@ func (s *blindSource) Describe(context.Context) (protect.Machine, error) {
 
 func (s *blindSource) Copy(ctx context.Context, r *protect.Round) (_ protect.Result, err error) {
 	s.released.Store(false)
+	s.inLast.Store(r.Last)
+	defer s.inLast.Store(false)
 	if time.Sleep(time.Millisecond); s.broken.Load() && !r.Last {
 		return protect.Result{}, errRefused
 	}

@@ -365,6 +365,12 @@ func TestRequests(t *testing.T) {
 			p := r.describe()
 			r.expect(p.State == api.ProtectionShutOff && p.Reason == "it may have moved" && len(p.Problems()) == 0, "the machine is "+p.StateText())
 		},
+		"agent that cannot stop its server": func(r *rig) {
+			r.must(r.change(func(rec *record) { rec.Kind = api.SourceServer }))
+			r.must(errorOf(r.receive(r.t.Context(), api.ProtectorReport{}))) // without the greeting of its release
+			r.fails(api.ErrConflict, r.PrepareCutover(r.t.Context(), quiet))
+			r.fails(api.ErrConflict, errorOf(r.Quiesce(r.t.Context())))
+		},
 		"no protector": func(r *rig) { r.fails(api.ErrUnavailable, r.CatchUp(r.t.Context())) },
 	}.run(t, protected)
 }

@@ -7,11 +7,11 @@
 //	marks    the bitmaps that the agent shares with the kernel
 //	tracker  the eBPF programs that mark writes
 //	pass     copies the marked chunks, and decides when the copy is consistent
-//	freeze   the optional freeze of the file systems
+//	freeze   freezes the file systems of a busy server, and for a cutover
 //
 // This package chooses the disks, tests the tracking, stores the settings, and installs and removes
 // the systemd unit. Everything that it puts on the server is listed in files.go.
 //
-// Check, Install and Run load BPF programs, and Run may freeze file systems. Tests call them only
-// inside a guest.
+// Check, Install and Run load BPF programs, and Run may freeze file systems and power the server
+// off. Tests call them only inside a guest.
 package server

@@ -23,12 +23,13 @@ var errFailedOver = errors.New(api.Step("this server was failed over, and is run
 
 // failoverWatch is the gateway and the source as the loop of rounds sees them. It keeps the agent
 // of a failed-over server installed and reporting, so that the alert lasts and the hook runs again
-// at each boot.
+// at each boot. The agent of a server that was cut over stays too, and powers it off at each boot.
 type failoverWatch struct {
 	protect.Target
 	*source
 
 	failedOver atomic.Bool // in the latest orders
+	moved      atomic.Bool // likewise
 	hookDone   bool
 }
 
@@ -43,12 +44,17 @@ func (w *failoverWatch) Report(ctx context.Context, machine string, in api.Prote
 	orders, err := w.Target.Report(ctx, machine, in)
 	if err == nil {
 		w.failedOver.Store(orders.FailedOver)
+		w.moved.Store(orders.Moved)
 	}
 	return orders, err
 }
 
 // Remove implements protect.Source.
 func (w *failoverWatch) Remove(ctx context.Context) error {
+	// The disks are compared because the destination may have been given the server's system UUID.
+	if isStopped(w.host) || (w.moved.Load() && w.hasOwnDisk(w.host)) {
+		return powerOff()
+	}
 	if !w.failedOver.Load() {
 		return w.source.Remove(ctx)
 	}

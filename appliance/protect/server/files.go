@@ -27,6 +27,7 @@ const (
 	unitFile     = "/etc/systemd/system/" + Unit
 	programFile  = "/usr/local/sbin/weir-protect" // a copy, so that the original may be moved or deleted
 	runDir       = "/run/weir-protect"            // locked by the running agent; it holds the freezer's records
+	cutoverDir   = runDir + "/cutover"            // exists while a cutover has frozen the server, and holds the records of that freeze
 	pinDir       = "/sys/fs/bpf/weir-protect"
 )
 
@@ -91,7 +92,7 @@ func hasUnit(h host.Host) bool {
 // removeFiles removes the tracking and every file of the agent, but does not stop the calling
 // agent. It can be repeated.
 func removeFiles(ctx context.Context, h host.Host) error {
-	if err := errors.Join(freeze.Thaw(h.Path(runDir)), tracker.Remove(h.Path(pinDir))); err != nil {
+	if err := errors.Join(freeze.Thaw(h.Path(runDir)), endStop(h), tracker.Remove(h.Path(pinDir))); err != nil {
 		return err
 	}
 
@@ -138,5 +139,5 @@ func lock(h host.Host) (*os.File, error) {
 	return f, nil
 }
 
-// Thaw ends a freeze that a killed agent has left behind.
+// Thaw ends a freeze that a killed agent has left behind, except that of a cutover.
 func Thaw() error { return freeze.Thaw(runDir) }

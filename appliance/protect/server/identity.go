@@ -34,6 +34,15 @@ func (r diskRef) is(d host.Disk) bool {
 	return r.Device == d.Device
 }
 
+// hasOwnDisk reports whether one of the protected disks is the same hardware as before, and not a
+// copy. A disk without an ID must be connected to the same port.
+func (s selection) hasOwnDisk(h host.Host) bool {
+	disks, _ := h.Disks() // none is recognized after an error
+	return slices.ContainsFunc(disks, func(d host.Disk) bool {
+		return slices.ContainsFunc(s.Disks, func(r diskRef) bool { return r.is(d) || (r.Port != "" && r.Port == d.Port) })
+	})
+}
+
 // locate returns s with up-to-date references to the disks. The reference to a disk that cannot be
 // recognized stays as it is, so that disk counts as missing.
 func (inv inventory) locate(h host.Host, s selection) selection {

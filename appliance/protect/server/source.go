@@ -38,6 +38,7 @@ type source struct {
 
 	definition api.MachineDefinition // from the latest Describe
 	listings   listings
+	stop       *stop // nil outside a cutover
 
 	// These fields are set together, by the first Describe and whenever the disks have changed.
 	disks   []host.Disk
@@ -80,6 +81,9 @@ func (s *source) followDisks() error {
 
 // Describe implements protect.Source.
 func (s *source) Describe(ctx context.Context) (protect.Machine, error) {
+	if s.stop != nil {
+		return s.stop.machine, nil
+	}
 	if err := s.followDisks(); err != nil {
 		return protect.Machine{}, err
 	}
@@ -175,12 +179,6 @@ func (s *source) freeze(ctx context.Context) error {
 
 // Copy implements protect.Source.
 func (s *source) Copy(ctx context.Context, r *protect.Round) (protect.Result, error) {
-	if r.Last { // applications that have been stopped may have left data in the page cache
-		if err := s.syncAll(ctx); err != nil {
-			return protect.Result{}, err
-		}
-	}
-
 	var readers []io.ReaderAt
 	for _, d := range s.disks {
 		f, err := openDisk(s.host, d)
@@ -198,12 +196,15 @@ func (s *source) Copy(ctx context.Context, r *protect.Round) (protect.Result, er
 	}
 
 	moment, err := s.copier.Copy(ctx, r, readers, buffer)
-	return protect.Result{Moment: moment, Definition: &s.definition}, errors.Join(err, unix.Munmap(buffer))
+	return protect.Result{Moment: moment, Application: r.Last, Definition: &s.definition}, errors.Join(err, unix.Munmap(buffer))
 }
 
 // Sealed implements protect.Source.
 func (s *source) Sealed(_ context.Context, round string) error {
 	s.copier.Sealed(round)
+	if s.stop != nil {
+		s.stop.copied = true
+	}
 	return nil
 }
 

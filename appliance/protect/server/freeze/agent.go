@@ -58,7 +58,45 @@ func Run(ctx context.Context, command []string, r Request) error {
 	return errors.Join(err, Thaw(r.Records))
 }
 
+// Hold freezes file systems until Thaw is called with the same records, which is also needed after
+// an error. Unlike Run, it fails for a file system that cannot be frozen, or that another program
+// has frozen and may thaw.
+func Hold(mounts []string, records string) error {
+	for i, mount := range mounts {
+		if _, err := freezeRecorded(kernel{}, records, i, mount); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckHeld returns an error unless all the file systems are frozen. The kernel reveals that only
+// by refusing another freeze.
+func CheckHeld(mounts []string) error {
+	for _, mount := range mounts {
+		switch err := (kernel{}).freeze(mount); {
+		case err == nil:
+			return errors.Join(fmt.Errorf("another program has thawed or mounted %s", mount), kernel{}.thaw(mount))
+		case !errors.Is(err, syscall.EBUSY):
+			return err
+		}
+	}
+	return nil
+}
+
 const recordPrefix = "frozen-"
+
+// freezeRecorded freezes file system number i, and returns the path of its record.
+func freezeRecorded(k system, records string, i int, mount string) (record string, err error) {
+	record = filepath.Join(records, fmt.Sprint(recordPrefix, i))
+	if err = os.WriteFile(record, []byte(mount), 0o600); err == nil {
+		err = k.freeze(mount)
+	}
+	if err != nil {
+		_ = os.Remove(record) // it may not exist
+	}
+	return record, err
+}
 
 // Thaw thaws the file systems that a freezer has left frozen, and no others. Call it only while no
 // freezer runs.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
@@ -69,12 +68,7 @@ func hold(ctx context.Context, k system, r Request, out io.Writer) error {
 			break
 		}
 
-		record := filepath.Join(r.Records, fmt.Sprint(recordPrefix, i))
-		err := os.WriteFile(record, []byte(mount), 0o600)
-		if err == nil {
-			err = k.freeze(mount)
-		}
-
+		record, err := freezeRecorded(k, r.Records, i, mount)
 		if err == nil {
 			thaws.Go(func() error {
 				<-ctx.Done()
@@ -85,8 +79,6 @@ func hold(ctx context.Context, k system, r Request, out io.Writer) error {
 			})
 			continue
 		}
-
-		_ = os.Remove(record) // it may not exist
 
 		// Some file systems cannot be frozen, and a freeze by another program is not ours to end.
 		if !errors.Is(err, syscall.EOPNOTSUPP) && !errors.Is(err, syscall.EBUSY) {

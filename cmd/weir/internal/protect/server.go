@@ -96,7 +96,7 @@ func (f *serverFlags) execute(c *cobra.Command, args []string) error {
 		if f.verbose {
 			level = slog.LevelDebug
 		}
-		return server.Run(ctx, slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: level})))
+		return server.Run(ctx, slog.New(slog.NewTextHandler(server.Log{Out: c.ErrOrStderr()}, &slog.HandlerOptions{Level: level})))
 	case f.remove:
 		removed, err := server.Remove(ctx)
 		if err != nil {
