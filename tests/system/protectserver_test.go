@@ -36,6 +36,27 @@ func TestProtectServer(t *testing.T) {
 	r.awaitRemoval()
 }
 
+// Neither the server nor its copy has a system UUID. An agent in the copy would replace the
+// server's recovery points with the copy's content.
+//
+//weir:full-only
+func TestAgentStaysOffInACopyWithoutSystemUUID(t *testing.T) {
+	r := newServerRig(t, guest.Default, upSpec(t), "1s")
+	r.createDisk("vdb", []byte("content"), 1<<20)
+	boot := func(serial string) {
+		r.boot("-uuid", "00000000-0000-0000-0000-000000000000", "-drive", r.drive("vdb"), "-device", "virtio-blk-pci,drive=vdb,serial="+serial)
+		r.sh("test ! -e /sys/class/dmi/id/product_uuid; [ -e /mnt/vda1/machine-id ] || echo 1234 >/mnt/vda1/machine-id; cp /mnt/vda1/machine-id /etc")
+	}
+
+	boot("server")
+	r.sh(r.enroll + " --disk /dev/vdb\ncp /etc/weir-protect.json /mnt/vda1; sync")
+	r.powerOff()
+
+	boot("copy")
+	wants(t, r.sh("cp /mnt/vda1/weir-protect.json /etc\n"+startAgent+"until [ -s /run/agent.log ]; do sleep 0.1; done; cat /run/agent.log"),
+		"this machine is a copy")
+}
+
 // TestProtectServerTracking checks freezes, writes that are hard to track, the periodic comparison
 // and a cutover.
 //

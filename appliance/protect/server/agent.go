@@ -138,7 +138,7 @@ func Run(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 
-	if in.Identity != h.Identity() {
+	if in.isCopiedTo(h) {
 		log.Warn("not starting, because this machine is a copy of the protected server or has new hardware",
 			"machine", in.Machine, "to_remove_the_agent", "weir protect server --remove")
 		return nil
@@ -201,7 +201,7 @@ func remove(ctx context.Context, h host.Host) (Removed, error) {
 	in, unreadable := load(h)
 	out := Removed{
 		Machine:  in.Machine,
-		Copy:     unreadable == nil && in.Identity != h.Identity(),
+		Copy:     unreadable == nil && in.isCopiedTo(h),
 		Prepared: prepare.Inspect(h, nil).Installed,
 	}
 

@@ -78,6 +78,32 @@ func TestDiskWithoutSerialNumberIsFollowed(t *testing.T) {
 	}
 }
 
+func TestCopyOfServerWithoutSystemUUID(t *testing.T) {
+	for _, c := range []struct {
+		name, before, after string
+		isCopy              bool
+	}{
+		{"reboot", "3:a:one", "4:a:one", false},
+		{"reboot without serial numbers", "3:a", "3:a", false},
+		{"one disk replaced", "3:a:one 4:b:two", "3:a:one 4:b:new", false},
+		{"copy", "3:a:one", "3:a", true},
+		{"prepared copy", "3:a", "3:a:weir-0123456789abcde", true},
+		{"copy without serial numbers", "3:a", "4:a", true},
+	} {
+		s := newFakeServer(t)
+		s.put("/etc", "machine-id", "1234")
+		s.boot("first", strings.Fields(c.before)...)
+		chosen, err := s.inventory().choose(s.Host, nil, selection{})
+		s.must(err)
+		s.must(installation{Settings: Settings{Machine: "db"}, Identity: s.Identity(), selection: chosen}.save(s.Host))
+
+		s.boot("second", strings.Fields(c.after)...)
+		if in, err := previous(s.Host); err != nil || (in.Machine == "") != c.isCopy {
+			t.Errorf("%s: the installation is %+v, %v", c.name, in, err)
+		}
+	}
+}
+
 func TestReplacementDiskIsRecognized(t *testing.T) {
 	for _, c := range []struct{ name, before, after, want string }{
 		{"restored to a new disk", "1:A:old 2:B:other", "2:B:other 3:A:new", "vdb"},

@@ -49,6 +49,12 @@ type installation struct {
 	selection
 }
 
+// isCopiedTo reports whether h is another machine than the one on which the agent was installed.
+// Without a system UUID, the identity is in a file that a copy has too, so the disks must decide.
+func (in installation) isCopiedTo(h host.Host) bool {
+	return in.Identity != h.Identity() || (h.SystemUUID() == "" && !in.hasOwnDisk(h))
+}
+
 var errNotInstalled = fmt.Errorf("%w: this server is not protected", api.ErrNotFound)
 
 func load(h host.Host) (installation, error) {
@@ -78,7 +84,7 @@ func (in installation) save(h host.Host) error {
 // copy of the protected one.
 func previous(h host.Host) (installation, error) {
 	in, err := load(h)
-	if errors.Is(err, errNotInstalled) || err == nil && in.Identity != h.Identity() {
+	if errors.Is(err, errNotInstalled) || (err == nil && in.isCopiedTo(h)) {
 		return installation{}, nil
 	}
 	return in, err
