@@ -86,8 +86,12 @@ func (s *Supervisor) yieldIfDamaged(seen *snapshot) error {
 }
 
 // checkBeforeLink refuses a link that would make the partner give up its copy for one that could
-// not be started.
+// not be started, or that is being stopped.
 func (s *Supervisor) checkBeforeLink() error {
+	if s.keepsRole.Load() {
+		return errCopiesDiffer
+	}
+
 	seen := s.seen.Load()
 	if seen.view.State != vote.Alone {
 		return nil

@@ -71,6 +71,7 @@ type Supervisor struct {
 	ownHello    atomic.Pointer[hello]
 	verified    atomic.Pointer[api.PairVerification]
 	copiedBytes atomic.Int64 // by resyncs that have ended
+	keepsRole   atomic.Bool  // the primary is stopping without a yield
 
 	ownSpace        atomic.Pointer[api.Space]
 	lastPartnerDisk atomic.Pointer[diskReport]

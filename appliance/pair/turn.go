@@ -2,6 +2,7 @@ package pair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"sync"
@@ -179,7 +180,7 @@ func (s *Supervisor) Started(t *Turn, g Gateway) error {
 }
 
 // End reports that the role of a turn is closed. clean means that it closed without an error. A
-// primary yields if its partner is in sync. If the process is exiting, a secondary yields too. The
+// primary yields if its partner is in sync, and is not known to have other data. If the process is exiting, a secondary yields too. The
 // partner then needs no witness.
 func (s *Supervisor) End(t *Turn, clean, exiting bool) {
 	s.mu.Lock()
@@ -195,6 +196,10 @@ func (s *Supervisor) End(t *Turn, clean, exiting bool) {
 	resigns := t.Primary && (!exiting || !clean)
 	if c := s.seen.Load().session; resigns && c != nil {
 		c.send(message{Resigns: true})
+	}
+
+	if t.Primary && exiting && clean {
+		s.keepRoleIfCopiesDiffer(t)
 	}
 
 	clean = clean && t.Primary && s.handOver()
@@ -218,4 +223,23 @@ func (s *Supervisor) End(t *Turn, clean, exiting bool) {
 		t.fs.Disable()
 		s.publish()
 	}
+}
+
+var errCopiesDiffer = errors.New("this gateway stops without handing the hosts over, because the copies differ")
+
+// keepRoleIfCopiesDiffer keeps a secondary whose copy may be the damaged one from taking over when
+// the primary stops. The primary breaks the link, and wins the vote, because it asks first. A
+// primary that has lost a file itself still yields.
+func (s *Supervisor) keepRoleIfCopiesDiffer(t *Turn) {
+	seen := s.seen.Load()
+	if !seen.state.Differ || !seen.mirrors() || !t.isStarted() || t.checkFiles() != nil {
+		return
+	}
+
+	s.opt.Event("warning", "pair.differs", errCopiesDiffer.Error())
+	s.keepsRole.Store(true)
+	seen.session.fail(errCopiesDiffer)
+
+	// If the witness does not answer, exitIfBlocked ends the process.
+	s.await(s.ctx, func(now *snapshot) bool { return now.view.State != vote.Paired })
 }

@@ -323,6 +323,54 @@ func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
 	}
 }
 
+// The secondary's copy of a clone is damaged, and the primary has found that. The provider has no
+// copy from which the secondary could repair it.
+//
+//weir:full-only
+func TestPairStopsWithoutTakeoverWhileCopiesDiffer(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+
+	r.onPrimary("snapshot", "create", "v@s")
+	r.onPrimary("wait", "--all")
+	r.onPrimary("snapshot", "serve", "v@s", "--writable", "--name", "c")
+	content := bytes.Repeat([]byte("acknowledged...."), 256)
+	clone, err := nbd.Dial(pairNBD, "v@c")
+	r.must(err)
+	r.must(errors.Join(clone.WriteAt(content, 0, true), clone.Close()))
+
+	primary, secondary := r.paired()
+	secondary.flip("clones/*.data", content)
+	if out, err := primary.try("pair", "verify"); err == nil {
+		t.Fatalf("the damage is not found: %s", out)
+	}
+
+	checkClone := func() {
+		got := make([]byte, len(content))
+		testenv.Eventually(t, "the clone is served", func() (err error) {
+			clone, err = nbd.Dial(pairNBD, "v@c")
+			return err
+		})
+		if err := errors.Join(clone.ReadAt(got, 0), clone.Close()); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("the clone has %.20q, %v", got, err)
+		}
+	}
+
+	primary.stop()
+	testenv.Until(t, "the secondary has decided", func() bool { return secondary.logged("pair.yielded")+secondary.logged("pair.takeover") > 0 })
+	if secondary.logged("pair.takeover") > 0 {
+		checkClone()
+		t.Fatal("the secondary has taken over")
+	}
+
+	primary.start()
+	r.paired()
+	checkClone()
+	r.onPrimary("pair", "verify")
+}
+
 // background runs a program until the test ends, and returns its input and the file with its
 // output.
 func (r *pairRig) background(words ...string) (input io.Writer, output string) {
