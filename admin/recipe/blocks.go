@@ -22,6 +22,10 @@ func (b *blocks) add(v Volume, kind Kind, several bool) {
 		label = []string{"# Volume " + v.Name}
 	}
 
+	if kind == Libvirt || kind == LibvirtISCSI {
+		b.prepare = slices.Clone(libvirtPreparation)
+	}
+
 	var attach []string
 	parts := v.parts(kind)
 	for _, part := range parts {

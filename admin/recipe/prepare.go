@@ -12,8 +12,9 @@ const LoginUnitPath = "/etc/systemd/system/weir-login@.service"
 // loginUnit is the content of that file.
 //
 // The distribution's own unit tries to log in for two minutes. More retries there would hold up the
-// boot and every user's login. This unit counts as started at once, and keeps trying. iscsiadm
-// exits with 15 if the session exists, and with 21 if the target has no record.
+// boot and every user's login. This unit counts as started at once, and keeps trying until each
+// record of the target has a session. The exit code of iscsiadm cannot decide that, because with two
+// paths it is that of the first one that fails or is already logged in.
 //
 // The distribution's unit also does not log out at a shutdown if it has failed or had nothing to do
 // at boot, and it has no order with a gateway on the same computer. This unit stops after the
@@ -38,12 +39,9 @@ WantedBy=multi-user.target
 [Service]
 RemainAfterExit=yes
 TimeoutStopSec=10min
-# Repeat the login until the gateway answers.
-ExecStart=/bin/sh -c "while :; do \
-    iscsiadm -m node -T %i --login; \
-    case $$? in 0|15|21) exit 0;; esac; \
-    sleep 5; \
-  done"
+# Repeat the login until the gateway answers on every path.
+ExecStart=/bin/sh -c "count() { iscsiadm -m $$1 2>/dev/null | xargs -n 1 | grep -cxF %i; }; \
+  until iscsiadm -m node -T %i --login || [ $$(count session) -ge $$(count node) ]; do sleep 5; done"
 # At a shutdown, unmount the volume as soon as it is unused, and log out.
 ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
   while dirs=$$(lsblk -nro MOUNTPOINT /dev/disk/by-path/*-iscsi-%i-lun-0 | grep ^/); do \
@@ -60,6 +58,30 @@ ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
   done; \
   sync; \
   iscsiadm -m node -T %i --logout"`
+
+// autostartUnit starts the guests whose autostart has failed. libvirt tries only once, and QEMU
+// waits for a gateway only after its first connection. No order of units can help, because the
+// gateway may be on another computer. A guest that was shut down has another reason than "failed".
+const autostartUnit = `[Unit]
+Description=Start the guests that have booted before their Weir gateway
+After=libvirtd.service virtqemud.service libvirt-guests.service
+[Install]
+WantedBy=multi-user.target
+[Service]
+Environment=LC_ALL=C
+Restart=on-failure
+RestartSec=10
+ExecStart=/bin/sh -c "guests=$$(virsh list --autostart --inactive --uuid) || exit 1; \
+  failed=0; \
+  for guest in $$guests; do \
+    virsh domstate --reason $$guest | grep -q failed || continue; \
+    virsh start $$guest || failed=1; \
+  done; \
+  exit $$failed"`
+
+// libvirtPreparation is not a part of an [api.AttachRecipe], whose Lines for libvirt are XML.
+var libvirtPreparation = append(writeFile("/etc/systemd/system/weir-autostart.service", autostartUnit),
+	"systemctl enable weir-autostart.service")
 
 // multipathSettings make requests wait for 60 path checks, which is 5 minutes by default, while the
 // gateway is unreachable. Without them, multipathd shortens the wait of open-iscsi to 5 seconds,
