@@ -253,7 +253,9 @@ func (c *cutover) Resume() error {
 			stopped = fmt.Errorf("machine %s stays stopped until its protector reaches the gateway", c.g.Name)
 		}
 	}
-	return errors.Join(stopped, c.g.Hooks.Run(context.Background(), group.HookResume))
+
+	hookErr := c.g.Hooks.Run(context.Background(), group.HookResume)
+	return errors.Join(stopped, hookErr)
 }
 
 func (c *cutover) Hold(context.Context) error {

@@ -92,7 +92,10 @@ func hasUnit(h host.Host) bool {
 // removeFiles removes the tracking and every file of the agent, but does not stop the calling
 // agent. It can be repeated.
 func removeFiles(ctx context.Context, h host.Host) error {
-	if err := errors.Join(freeze.Thaw(h.Path(runDir)), endStop(h), tracker.Remove(h.Path(pinDir))); err != nil {
+	if err := endStop(h); err != nil {
+		return err
+	}
+	if err := errors.Join(freeze.Thaw(h.Path(runDir)), tracker.Remove(h.Path(pinDir))); err != nil {
 		return err
 	}
 
