@@ -90,10 +90,10 @@ func (c *chooser) target(s *state) target {
 	var used, all []target
 	for _, gw := range gateways {
 		for _, name := range groupNames {
-			g, _ := s.status[gw].Group(name)
-			g.Name = name
-			if all = append(all, target{gw, g}); len(g.Volumes) > 0 {
-				used = append(used, target{gw, g})
+			at := s.target(gw, name)
+			all = append(all, at)
+			if len(at.Volumes) > 0 {
+				used = append(used, at)
 			}
 		}
 	}
@@ -213,6 +213,7 @@ func (c *chooser) groupCommands(s *state, at target) []alternative {
 		{when(len(s.clones) > 0, 8, 1), deleteClone()},
 		{when(at.ID == "", 30, 2), createGroup(gw, pick(c, []string{group, pick(c, groupNames)}))},
 		{3, deleteGroup(gw, group)},
+		{when(s.isServedAt(at), 20, 1), emptyGroup(at)},
 		{2, purgeGroup(full)},
 		quota,
 		{1, setMode(gw, group, pick(c, []string{api.ModeSync, api.ModeAsync}))},
@@ -260,7 +261,7 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 		{when(lost, 8, 1), decide(gw, group, api.GroupAct{Act: api.ActTakeover})},
 		{when(lost, 6, 1), decide(gw, group, api.GroupAct{Act: api.ActOverwrite})},
 		{when(lost && !idle, 20, 1), directFailback(gw, group, pick(c, []string{other, other, other, ""}))},
-		{when(lost && !idle, 20, 0), failBackTo(at, pick(c, failbackNames(s, at)), c.percent(30))},
+		{when(lost && !idle, 20, 0), failBackTo(s, at, pick(c, failbackNames(s, at)), c.percent(30))},
 		{when(lost, 6, 1), failBackFromLost(at)},
 	}
 }

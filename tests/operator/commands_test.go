@@ -38,7 +38,7 @@ type command struct {
 	snapshot  string            // the name of a snapshot that it deletes or renames
 	purges    string            // GATEWAY/GROUP
 	restores  string            // the group that it restores
-	returns   string            // the ID of a group that it fails back, and removes at the other gateway
+	returns   []string          // the IDs of the groups that it fails back, and removes at the other gateway
 	decides   bool              // it may change the site that has a group
 	names     bool              // it may replace a point's name or a schedule that another command of its step sets
 	unlocks   bool              // it may shorten a lock
@@ -62,7 +62,7 @@ func (c command) destroys() bool {
 
 // covers reports whether the command may change or remove a volume.
 func (c command) covers(v *volume) bool {
-	if c.returns == v.GroupID {
+	if slices.Contains(c.returns, v.GroupID) {
 		return true
 	}
 	return c.at == v.gateway && (c.volume == v.Name || c.replaces == v.Group || c.revertsTo != "" && c.volume == "" && c.group == v.Group)
@@ -73,7 +73,7 @@ func (c command) dropsSnapshot(s *state, key snapshotKey) bool {
 	if g := s.group(node, key.group); c.purges != "" {
 		return g.Gateway != nil && g.Gateway.Name+"/"+g.Name == c.purges
 	}
-	if c.returns == key.group && !slices.Contains(snapshotNames, key.name) {
+	if slices.Contains(c.returns, key.group) && !slices.Contains(snapshotNames, key.name) {
 		return true
 	}
 	return c.snapshot == key.name && s.group(c.at, key.group).Name == c.group

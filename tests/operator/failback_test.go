@@ -33,10 +33,16 @@ func failbackNames(s *state, at target) []string {
 
 // failBackTo is weir failback at the node, and then at the gateway. With hold it only copies, and
 // cancelFailbacks then leaves a partly overwritten group to the next commands. name is the
-// group's ID, or the name of its gateway.
-func failBackTo(at target, name string, hold bool) command {
+// group's ID, or the name of its gateway, which also returns the gateway's empty groups.
+func failBackTo(s *state, at target, name string, hold bool) command {
 	line := "failback --yes " + cmp.Or(option(name == at.gateway, name), at.Name) + option(hold, "--hold")
-	c := command{at: at.gateway, line: line, replaces: at.Name, returns: at.ID, decides: true}
+	c := command{at: at.gateway, line: line, replaces: at.Name, returns: []string{at.ID}, decides: true}
+	for _, g := range s.status[at.gateway].Groups {
+		if name == at.gateway && len(s.group(node, g.ID).Volumes) == 0 {
+			c.returns = append(c.returns, g.ID)
+		}
+	}
+
 	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 		request := func(d *client.Client, in api.FailbackRequest) (api.FailbackRun, error) {
 			in.Machine = name
@@ -65,6 +71,29 @@ func failBackTo(at target, name string, hold bool) command {
 		}, err
 	}
 
+	return c
+}
+
+// isServedAt reports whether the gateway of at serves the group for another one.
+func (s *state) isServedAt(at target) bool {
+	return !readOnly(at.Group) && slices.ContainsFunc(s.failovers, func(f api.Failover) bool { return f.ID == at.ID && f.Served != nil })
+}
+
+// emptyGroup deletes all volumes of a group. Random deletions alone rarely leave an empty group for
+// a failback.
+func emptyGroup(at target) command {
+	line := "volume delete --yes --drop-sessions " + strings.Join(at.Volumes, " ")
+	c := plain(at.gateway, line, func(ctx context.Context, _ *world, d *client.Client) error {
+		for i, name := range at.Volumes {
+			if err := d.DeleteVolume(ctx, name, true); err != nil && i > 0 {
+				return errors.New(err.Error()) // it is no refusal, because a volume is gone
+			} else if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	c.replaces = at.Name
 	return c
 }
 
@@ -219,28 +248,55 @@ func (w *world) cancelFailbacks(ctx context.Context) error {
 //
 //weir:full-only
 func TestOperatorFailsBack(t *testing.T) {
+	home, other := gateways[0], gateways[1]
+	away := decide(other, "mail", api.GroupAct{Act: api.ActRestore, From: home + "/mail"})
+	playScript(t, func(s *state) []command {
+		at := s.target(home, "mail")
+		return []command{
+			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
+			grantGroup(home+"/mail", other), createGroup(other, "mail"),
+			away, failBackTo(s, at, at.ID, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(s, at, at.ID, false),
+			grantGroup(home+"/mail", other), away, directFailback(home, "mail", other),
+		}
+	})
+}
+
+// Two groups are served at the standby site, and one of them loses its only volume there. The
+// failback of their gateway brings the other one home.
+//
+//weir:full-only
+func TestOperatorFailsBackAnEmptyGroup(t *testing.T) {
+	home, other := gateways[0], gateways[1]
+	playScript(t, func(s *state) []command {
+		mail, lab := s.target(home, "mail"), s.target(home, "lab")
+		return []command{
+			createGroup(home, "mail"), createVolume(home, "mail", "box"), addDisk(home, "box", "box.img", "refuse"),
+			createGroup(home, "lab"), createVolume(home, "lab", "junk"), addDisk(home, "junk", "junk.img", "refuse"),
+			serve(s, mail, other), serve(s, lab, other), emptyGroup(s.target(other, "lab")),
+			failBackTo(s, mail, home, false),
+			createSnapshot(home, "mail", snapshotNames[0]), // it is refused unless the group is back
+		}
+	})
+}
+
+// target returns a group at a gateway by its name.
+func (s *state) target(gateway, name string) target {
+	g, _ := s.status[gateway].Group(name)
+	g.Name = name
+	return target{gateway, g}
+}
+
+// playScript runs commands that must all succeed. Each is taken from the script for the state before
+// it.
+func playScript(t *testing.T, script func(*state) []command) {
 	binary, err := harness.Build(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	home, other, w := gateways[0], gateways[1], &world{binary: binary}
-	away := decide(other, "mail", api.GroupAct{Act: api.ActRestore, From: home + "/mail"})
-	commands := func(at target) []command {
-		return []command{
-			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
-			grantGroup(home+"/mail", other), createGroup(other, "mail"),
-			away, failBackTo(at, at.ID, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, at.ID, false),
-			grantGroup(home+"/mail", other), away, directFailback(home, "mail", other),
-		}
-	}
-
-	next := func(now *state, i int) step {
-		g, _ := now.status[home].Group("mail")
-		return step{commands: commands(target{home, g})[i : i+1]}
-	}
-
-	_, err = w.play(t.Context(), len(commands(target{})), next, func(_ int, s step, results []result) {
+	w := &world{binary: binary}
+	next := func(now *state, i int) step { return step{commands: script(now)[i : i+1]} }
+	_, err = w.play(t.Context(), len(script(new(state))), next, func(_ int, s step, results []result) {
 		testenv.Progress(t, "%v: %q", s, results)
 		if len(results) == 0 || results[0].err != nil {
 			t.Errorf("%v: %q", s, results)
