@@ -87,6 +87,9 @@ func TestProtectedDatabaseServer(t *testing.T) {
 
 	weir(t, ctx, d, "migrate", "start", "db", "--wait")
 	t.Log(m.exec("cat /run/agent.log"))
+
+	// The cutover compares all disks, and the busy database must not starve the agent meanwhile.
+	m.exec("renice -n -30 $(ls /proc/$(cat /run/agent)/task) || true")
 	weir(t, ctx, d, "migrate", "cutover", "db")
 	testenv.Until(t, "the server has powered off", func() bool { return m.libvirt.Virsh(t, "domstate", "db") == "shut off" })
 	stage("the cutover")
