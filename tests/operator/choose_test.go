@@ -75,6 +75,8 @@ func (c *chooser) step(s *state, i int) step {
 		out.kill = at.gateway
 	case n < 10:
 		out.interrupt, out.delay = true, out.delay+time.Millisecond
+	case n < 18:
+		out.nodeFree = pick(c, []int64{4 << 10, 64 << 10, 1 << 20})
 	}
 
 	return out

@@ -1,11 +1,11 @@
 // Package operator has the random-operator test. It drives two gateways and a provider node through
 // the API with random sequences of changing commands, while hosts write. Commands may be invalid,
-// run two at a time, be interrupted, or meet a daemon that is killed.
+// run two at a time, be interrupted, or meet a daemon that is killed or a node that is nearly full.
 //
 // After each step, a model compares what the sites hold with what they held before, and checks
 // these rules:
 //
-//   - Every command ends, unless a full quota holds it up or it waits for an operator.
+//   - Every command ends, unless a full quota or node holds it up or it waits for an operator.
 //   - A command that is refused has changed nothing.
 //   - No acknowledged write, volume or snapshot is gone or changed, unless a command names it.
 //   - A locked point stays, with its name, until its lock is shortened at the node.

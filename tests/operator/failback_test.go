@@ -289,6 +289,7 @@ func (s *state) target(gateway, name string) target {
 // playScript runs commands that must all succeed. Each is taken from the script for the state before
 // it.
 func playScript(t *testing.T, script func(*state) []command) {
+	testenv.NeedRoot(t, "mount file systems")
 	binary, err := harness.Build(t.Context())
 	if err != nil {
 		t.Fatal(err)

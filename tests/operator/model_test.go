@@ -189,6 +189,12 @@ func (m *model) perform(ctx context.Context, s step) (hosts map[string]*host, re
 		return nil, nil, err
 	}
 
+	if s.nodeFree > 0 {
+		if err := m.w.leaveFree(ctx, s.nodeFree); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	writing, stopWriting := context.WithCancel(ctx)
 	defer stopWriting()
 
@@ -199,6 +205,9 @@ func (m *model) perform(ctx context.Context, s step) (hosts map[string]*host, re
 
 	results, err = m.runCommands(ctx, s)
 	stopWriting()
+	if s.nodeFree > 0 { // a write in mode sync may be waiting for space
+		err = cmp.Or(err, m.w.leaveFree(ctx, ampleBytes))
+	}
 
 	hung := time.AfterFunc(*patience, func() {
 		for _, h := range hosts {
@@ -243,7 +252,7 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 	switch {
 	case s.interrupt:
 		limit = s.delay
-	case slices.ContainsFunc(s.commands, func(c command) bool { return c.mayWait }):
+	case s.nodeFree > 0, slices.ContainsFunc(s.commands, func(c command) bool { return c.mayWait }):
 		limit = waitLimit
 	case slices.ContainsFunc(m.now.status[node].Groups, overQuota):
 		limit = quotaLimit

@@ -32,6 +32,7 @@ type step struct {
 	commands  []command     // run concurrently
 	kill      string        // the daemon that is killed and started again; empty for none
 	interrupt bool          // the commands are interrupted
+	nodeFree  int64         // if positive, the node's store has only this many free bytes while the commands run
 	delay     time.Duration // from the start of the commands to the kill or interruption
 }
 
@@ -47,12 +48,15 @@ func (s step) String() string {
 		text += fmt.Sprintf("  # after %v, %s is killed and started again", s.delay, s.kill)
 	case s.interrupt:
 		text += fmt.Sprintf("  # Ctrl-C after %v", s.delay)
+	case s.nodeFree > 0:
+		text += fmt.Sprintf("  # the node has %d free bytes", s.nodeFree)
 	}
 
 	return text
 }
 
 func TestRandomOperator(t *testing.T) {
+	testenv.NeedRoot(t, "mount file systems")
 	binary, err := harness.Build(t.Context())
 	if err != nil {
 		t.Fatal(err)

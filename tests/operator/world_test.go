@@ -7,17 +7,25 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 const node = "p1"
+
+// The node's store has a file system of its own, whose free space the steps change.
+const (
+	nodeStore  = node + "/provider/replica"
+	ampleBytes = 100 << 30
+)
 
 var gateways = []string{"gw1", "gw2"}
 
@@ -33,6 +41,13 @@ type world struct {
 func (w *world) start(ctx context.Context) (err error) {
 	w.daemons = map[string]*harness.Daemon{}
 	if w.dir, err = os.MkdirTemp("", "weir-operator-"); err != nil {
+		return err
+	}
+
+	if err := os.MkdirAll(w.path(nodeStore), 0o700); err != nil {
+		return err
+	}
+	if err := syscall.Mount("tmpfs", w.path(nodeStore), "tmpfs", 0, fmt.Sprint("mode=0700,size=", ampleBytes)); err != nil {
 		return err
 	}
 
@@ -115,7 +130,15 @@ func (w *world) stop() (err error) {
 		d.Client.Close()
 		_ = d.Kill() // fails only if it has ended
 	}
-	return err
+	return errors.Join(err, syscall.Unmount(w.path(nodeStore), syscall.MNT_DETACH))
+}
+
+// leaveFree resizes the node's store, so that n bytes are free.
+func (w *world) leaveFree(ctx context.Context, n int64) error {
+	return eventually(ctx, func() error { // it fails if the node has written more than that meanwhile
+		used := reserve.Measure(w.path(nodeStore))
+		return syscall.Mount("", w.path(nodeStore), "", syscall.MS_REMOUNT, fmt.Sprint("size=", used.Size-used.Free+n))
+	})
 }
 
 func (w *world) api(daemon string) *client.Client { return w.daemons[daemon].Client }
