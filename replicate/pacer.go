@@ -46,6 +46,7 @@ type pacer struct {
 	took     time.Duration // duration of the last large epoch; 0: there was none
 	burst    int64         // bytes of the burst so far; 0: there is none
 	lastBulk time.Time     // when the last epoch was sealed, if it could use bulk packs
+	midCopy  bool          // the last epoch was in a burst with bulk packs, and writes followed it
 }
 
 // newPacer returns a pacer for a group that shares the given cores with others. all is the load of
@@ -57,13 +58,14 @@ func newPacer(now func() time.Time, cores int, all *loadAverage) *pacer {
 // demand describes an epoch that is about to be packaged.
 type demand struct {
 	bytes, writes int64
-	bulk          int64 // the part of bytes that is tagged as bulk data
-	bulkExpected  int64 // its size on the link, as the tags predict it
-	backlog       int64 // bytes that wait behind it
-	sealed        time.Time
-	firstRound    bool // it is part of a machine's first copy
-	firstSync     bool // a volume of the group is in its first sync
-	accumulated   bool // it is large only because many small epochs had to wait
+	bulk          int64     // the part of bytes that is tagged as bulk data
+	bulkExpected  int64     // its size on the link, as the tags predict it
+	backlog       int64     // bytes that wait behind it
+	began, sealed time.Time // began is the arrival of its first write; zero: unknown
+	followed      bool      // hosts have written more since it was sealed
+	firstRound    bool      // it is part of a machine's first copy
+	firstSync     bool      // a volume of the group is in its first sync
+	accumulated   bool      // it is large only because many small epochs had to wait
 }
 
 // scattered reports whether the writes resemble those of a database.
@@ -71,6 +73,12 @@ func (d demand) scattered() bool {
 	shortWrites := d.writes >= scatteredWrites && d.bytes < d.writes*scatteredBytes
 	newContent := d.bulk > d.bytes/2 && d.bulkExpected*journalGain > d.bulk
 	return shortWrites && !newContent && !d.firstSync
+}
+
+// fastSince reports whether the hosts wrote the epoch at fastRate or more, counted from start. It is
+// false if start is zero.
+func (d demand) fastSince(start time.Time) bool {
+	return !start.IsZero() && float64(d.bytes) >= fastRate*d.sealed.Sub(start).Seconds()
 }
 
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs
@@ -93,12 +101,16 @@ func (p *pacer) choose(next demand) effort {
 	chosen := codec.Effort{Pressure: p.budget.pressure(), AtLeastZstd: !p.link.fast()}
 	continues := chosen.Pressure > steadyPressure && next.bytes < steadyMax
 	chosen.Steady = !large || continues
-	burst := p.inBurst(next) || chosen.Pressure >= codec.MaxPressure
+	burst := large && (p.inBurst(next) || chosen.Pressure >= codec.MaxPressure)
+
+	// The rest of a copy has no backlog and may be small. With every search, it would take longer
+	// than the much larger epochs before it.
+	endsCopy := p.midCopy && next.bulk > next.bytes/2 && !next.scattered()
 
 	// A slow link justifies more effort, except for a database that already strains the budget.
 	mayWorkHarder := chosen.Pressure == 0 || !next.scattered()
 	switch {
-	case large && burst:
+	case burst || endsCopy:
 		chosen = p.burstEffort(max(p.burst+next.backlog, p.least))
 	case p.link.slow && mayWorkHarder:
 		chosen.Pressure = codec.SlowLink
@@ -111,6 +123,7 @@ func (p *pacer) choose(next demand) effort {
 		p.burst = 0
 	}
 
+	p.midCopy = burst && chosen.Bulk && next.followed
 	p.lastBulk = time.Time{}
 	if chosen.Bulk {
 		p.lastBulk = next.sealed
@@ -118,12 +131,12 @@ func (p *pacer) choose(next demand) effort {
 	return effort{chosen, next.bytes}
 }
 
-// inBurst reports whether a large epoch is one of several. A burst with bulk packs continues
-// without a backlog while hosts write at fastRate or more. Otherwise it would end whenever
-// replication catches up, and the next epoch would fall behind again.
+// inBurst reports whether a large epoch is one of several. On a fast link, hosts that write at
+// fastRate or more begin and continue a burst without a backlog. Otherwise, an epoch would get every
+// search whenever replication has caught up, and the link would be idle for seconds.
 func (p *pacer) inBurst(d demand) bool {
-	fastWriter := !p.lastBulk.IsZero() && float64(d.bytes) >= fastRate*d.sealed.Sub(p.lastBulk).Seconds()
-	return d.backlog >= p.least || p.burst > 0 || fastWriter
+	begins := p.link.fast() && d.followed && d.fastSince(d.began)
+	return d.backlog >= p.least || p.burst > 0 || begins || d.fastSince(p.lastBulk)
 }
 
 // burstEffort returns the effort for an epoch of a burst that has beside more bytes.
@@ -169,10 +182,13 @@ func (p *pacer) demandOf(group *intercept.Group, epochs ...*intercept.Epoch) dem
 		bytes:      dataBytes(last.Volumes()),
 		writes:     int64(last.End() - last.First()),
 		backlog:    backlog(group, epochs...),
+		began:      last.FirstWrite(),
 		sealed:     last.SealedAt(),
 		firstRound: last.InFirstRound(),
 		firstSync:  firstSyncLeft(group) > 0,
 	}
+
+	next.followed = next.backlog > 0 || pending.ActiveBytes > 0
 
 	for _, v := range last.Volumes() {
 		for _, x := range v.Extents {

@@ -158,6 +158,45 @@ func TestBurstContinuesWithFastWriter(t *testing.T) {
 	}
 }
 
+// On a fast link, a copy is hurried from its first epoch to its last, although neither has a backlog.
+// Every other epoch keeps its searches.
+func TestCopyIsHurriedFromStartToEnd(t *testing.T) {
+	const large, small = 4 * burstMin, burstMin / 2
+	type epoch struct {
+		bytes, writes int64
+		writing       time.Duration // from its first write to its seal
+		followed      bool
+		hurried       bool
+	}
+	start := epoch{large, 64, time.Second, true, true}
+
+	for name, c := range map[string]struct {
+		link   time.Duration // that an earlier large epoch took
+		epochs []epoch
+	}{
+		"small end":           {0, []epoch{start, {small, 8, time.Second, false, true}, {small, 8, time.Second, false, false}}},
+		"large end":           {0, []epoch{start, {burstMin, 16, time.Second, false, true}}},
+		"writer slows down":   {0, []epoch{start, {small, 8, time.Second, true, true}, {small, 8, time.Second, true, false}}},
+		"database after copy": {0, []epoch{start, {small, 1024, time.Second, true, false}}},
+		"single epoch":        {0, []epoch{{large, 64, time.Second, false, false}}},
+		"slow writer":         {0, []epoch{{large, 64, time.Minute, true, false}}},
+		"fast database":       {0, []epoch{{large, 8192, time.Second, true, false}}},
+		"100 Mbit/s":          {5 * time.Second, []epoch{{large, 64, time.Second, true, false}, {small, 8, time.Second, false, false}}},
+	} {
+		p, sealed := stoppedPacer(), time.Unix(1e9, 0)
+		p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: time.Second, stages.Link: c.link}})
+
+		for i, e := range c.epochs {
+			began := sealed
+			sealed = began.Add(e.writing)
+			got := p.choose(demand{bytes: e.bytes, bulk: e.bytes, writes: e.writes, began: began, sealed: sealed, followed: e.followed})
+			if got.Bulk != e.hurried || (got.Pressure == codec.MaxPressure) != e.hurried {
+				t.Errorf("%s: epoch %d has the effort %+v", name, i, got)
+			}
+		}
+	}
+}
+
 // An epoch gets a weaker compressor than zstd only after the link has proved to be fast. The first
 // large epoch may be the only one, and may take minutes on a slow link.
 func TestPacerCompressesUntilTheLinkIsFast(t *testing.T) {

@@ -98,7 +98,7 @@ func TestRebuiltProgram(t *testing.T) {
 }
 
 // In a large copy, only a slow link justifies approximate copies that the model has not asked for.
-// Outside of one, a busy link does too.
+// Outside of one, a busy link does too, unless it is fast enough for bulk packs.
 func TestApproximateCopiesInLargeCopy(t *testing.T) {
 	old, now, c := update(1, 2000, 1<<20)
 	for _, step := range []struct {
@@ -108,6 +108,7 @@ func TestApproximateCopiesInLargeCopy(t *testing.T) {
 		{Effort{Pressure: SlowLink, BurstBytes: 1 << 30}, true},
 		{Effort{Pressure: BusyLink, BurstBytes: 1 << 30}, false},
 		{Effort{Pressure: BusyLink, BurstBytes: copyEpochMin / 2}, true},
+		{Effort{Pressure: BusyLink, BurstBytes: copyEpochMin / 2, Bulk: true}, false},
 	} {
 		encode := func(formatMax uint32) int {
 			e := NewEncoder(Options{})

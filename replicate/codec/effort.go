@@ -51,6 +51,10 @@ func (e Effort) linkBound() bool { return e.Pressure <= BusyLink }
 // packaging.
 func (e Effort) hurried() bool { return e.Pressure >= MaxPressure && !e.Steady }
 
+// allowsDeepSearches reports whether slices of archives and rebuilt programs are worth their search.
+// A link that justifies bulk packs carries the content sooner, even while it is the bottleneck.
+func (e Effort) allowsDeepSearches() bool { return e.Pressure < dropDeepSearches && !e.Bulk }
+
 // effort returns the Effort for the open frame.
 func (j *job) effort() Effort {
 	if j.sensitivity != Balanced {

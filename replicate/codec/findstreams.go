@@ -140,7 +140,7 @@ func (t *tracer) turn(bytes int64) {
 // slices, programs and moved rows.
 func (ep *epoch) looksDeep(c *VolumeChange) bool {
 	s := ep.sensitivityOf(c)
-	return c.Old != nil && (s == Thorough || (s == Balanced && ep.enc.effort.Pressure < dropDeepSearches))
+	return c.Old != nil && (s == Thorough || (s == Balanced && ep.enc.effort.allowsDeepSearches()))
 }
 
 // source implements sources.
