@@ -190,7 +190,7 @@ func TestCopyIsHurriedFromStartToEnd(t *testing.T) {
 			began := sealed
 			sealed = began.Add(e.writing)
 			got := p.choose(demand{bytes: e.bytes, bulk: e.bytes, writes: e.writes, began: began, sealed: sealed, followed: e.followed})
-			if got.Bulk != e.hurried || (got.Pressure == codec.MaxPressure) != e.hurried {
+			if got.Bulk != e.hurried || (got.Pressure == codec.MaxPressure) != e.hurried || (got.BurstBytes > 0) != e.hurried {
 				t.Errorf("%s: epoch %d has the effort %+v", name, i, got)
 			}
 		}
