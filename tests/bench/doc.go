@@ -49,8 +49,8 @@
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
 //	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
-//	link-speed  the time until the other site has a database's writes, new programs or random data, at 10, 100 and
-//	            1,000 Mbit/s, against QEMU's mirror with and without zstd
+//	link-speed  the time until the other site has a database's writes, new programs or random data, on five lines
+//	            from 20 to 1,000 Mbit/s, against QEMU's mirror as installed and with BBR; -out also rewrites the README's table
 //	demo        the bytes that each class sends in weir demo
 //	class-paths the bytes and the processor time of each class's packaging, against the same example with its class ignored
 //	life        each step in the life of a VM with -image-mib of data, against restic's backup and restore (needs root)

@@ -2,45 +2,57 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/xml"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
-// Each round compares Weir with the faster mirror of that round. Only a hopeless mirror is left out
-// after the first round, however slow Weir is.
-func TestRaceMirrors(t *testing.T) {
+// The faster tuned mirror of the first round takes all later turns of a mirror. On a line with loss,
+// the time of the mirror as installed is estimated from a part of the load.
+func TestSpeedRace(t *testing.T) {
+	const zstd, plain = "QEMU mirror with zstd", "QEMU mirror"
 	for _, c := range []struct {
-		name              string
-		plain, compressed []float64 // seconds of the turns that must be taken
-		peer, ratio       string
+		speedCase
+		seconds map[string][]float64 // of the turns that must be taken
+		want    string
 	}{
-		{"hopeless plain mirror", []float64{16}, []float64{10, 20, 30}, "QEMU mirror with zstd", "0.50 (0.25 to 0.75)"},
-		{"hopeless tunnel", []float64{10, 20, 30}, []float64{16}, "QEMU mirror", "0.50 (0.25 to 0.75)"},
-		{"close race", []float64{12, 8, 30}, []float64{10, 20, 20}, "both, by round", "0.25 (0.20 to 0.50)"},
+		{
+			speedCase{content: programsContent, line: lanLine},
+			map[string][]float64{zstd + " bbr": {10, 30}, plain + " bbr": {11}, zstd + " cubic": {40, 80}},
+			"20.0 | 60.0 | 20.0 | 3.00 (2.00 to 4.00) | 1.00 (0.50 to 1.50) | " + zstd,
+		},
+		{
+			speedCase{content: programsContent, line: longLine},
+			map[string][]float64{zstd + " bbr": {11}, plain + " bbr": {10, 30}, plain + " cubic": {20, 20}},
+			"20.0 | 20.0 | 20.0 | 1.00 (1.00 to 1.00) | 1.00 (0.50 to 1.50) | " + plain,
+		},
+		{
+			speedCase{content: randomContent, line: mobileLine},
+			map[string][]float64{plain + " bbr": {20, 20}, plain + " cubic partial": {10, 30}},
+			"20.0 | 110.0 | 20.0 | 5.50 (5.00 to 6.00) | 1.00 (1.00 to 1.00) | " + plain,
+		},
 	} {
-		left := map[string][]float64{
-			weirContender.name:     {40, 40, 40},
-			plainMirror.name:       c.plain,
-			compressingMirror.name: c.compressed,
-		}
+		left := c.seconds
+		left["Weir cubic"] = []float64{20, 20}
 
-		weir, peer, err := raceMirrors(3, func(who contender, limit time.Duration) (speedTurn, error) {
-			if len(left[who.name]) == 0 {
-				t.Fatalf("%s: %s has a turn too many", c.name, who.name)
+		race, err := c.race(2, func(entry speedEntry) (speedTurn, error) {
+			name, link := entry.who.name+" "+entry.congestion, 100e6
+			if entry.partial {
+				name, link = name+" partial", 10e6
 			}
-			seconds := left[who.name][0]
-			left[who.name] = left[who.name][1:]
-			if seconds > limit.Seconds() {
+			if len(left[name]) == 0 {
+				t.Fatalf("%s: %s has a turn too many", c.name(), name)
+			}
+
+			seconds := left[name][0]
+			left[name] = left[name][1:]
+			if seconds > entry.limit.Seconds() {
 				return speedTurn{}, errTooSlow
 			}
-			return speedTurn{contender: who.name, seconds: seconds}, nil
+			return speedTurn{contender: entry.who.name, seconds: seconds, link: link, lateRate: 1e6}, nil
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -48,11 +60,11 @@ func TestRaceMirrors(t *testing.T) {
 
 		for name, turns := range left {
 			if len(turns) > 0 {
-				t.Errorf("%s: %s has missed %d turns", c.name, name, len(turns))
+				t.Errorf("%s: %s has missed %d turns", c.name(), name, len(turns))
 			}
 		}
-		if got := speedFigures(0, weir, peer); got[3] != c.peer || got[4] != c.ratio {
-			t.Errorf("%s: the figures are %q, want %q and %q", c.name, got, c.peer, c.ratio)
+		if got := strings.Join(race.figures(0)[1:7], " | "); got != c.want {
+			t.Errorf("%s: the figures are %q, want %q", c.name(), got, c.want)
 		}
 	}
 }
@@ -93,7 +105,7 @@ func TestImageWritesSkipZeroes(t *testing.T) {
 
 // A win extends to the right of the line and a loss to the left, in proportion to the logarithm.
 func TestSpeedChartBars(t *testing.T) {
-	chart := speedChart([]speedBar{{speedCase: speedCases[0], ratio: 4}, {speedCase: speedCases[8], ratio: 0.25}})
+	chart := speedChart([]speedBar{{speedCase: speedCases[0], tunedRatio: 4}, {speedCase: speedCases[8], tunedRatio: 0.25}})
 	type rect struct {
 		Class string `xml:"class,attr"`
 		X     int    `xml:"x,attr"`
@@ -107,7 +119,7 @@ func TestSpeedChartBars(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := []rect{{"page", 0, "100%"}, {"faster", (barsLeft + barsRight) / 2, "110"}, {"slower", barsLeft, "110"}}
+	want := []rect{{"page", 0, "100%"}, {"faster", (barsLeft + barsRight) / 2, "100"}, {"slower", barsLeft, "100"}}
 	if !slices.Equal(image.Rects, want) {
 		t.Errorf("the chart has %v, want %v", image.Rects, want)
 	}
@@ -150,18 +162,25 @@ func TestReadmeQuotesLinkSpeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	quoted := tableRows(string(readme))
 
-	worst := slices.MinFunc(bars, func(a, b speedBar) int { return cmp.Compare(a.ratio, b.ratio) })
-	if quoted[worst.name()] == nil {
-		t.Errorf("the README lacks the worst case, %s", worst.name())
+	want, err := quoteSpeeds(string(readme), bars)
+	if err != nil || want != string(readme) {
+		t.Errorf("the README's table differs from the table of the job link-speed: %v", err)
 	}
+}
 
-	for _, bar := range bars {
-		want := fmt.Sprintf("%s | %.0f MB | %.1f s | %.1f s | %.2f |", bar.name(), bar.written, bar.weir, bar.peer, bar.ratio)
-		row := strings.Join(quoted[bar.name()], " | ")
-		if row != "" && !strings.HasPrefix(row, want) {
-			t.Errorf("the README has %q, want %q", row, want)
-		}
+// The README's table ends with the worst case, also if that is quoted anyway.
+func TestQuoteSpeeds(t *testing.T) {
+	quoted := speedBar{speedCase{content: databaseContent, line: dslLine}, 100, 5, 20, 15, 4, 3}
+	worst := speedBar{speedCase{content: randomContent, line: lanLine}, 900, 10, 9, 8, 0.9, 0.8}
+	other := speedBar{speedCase{content: randomContent, line: dslLine}, 50, 20, 10, 20, 0.5, 1}
+
+	const want = "before\n" + readmeHead +
+		"| Database, DSL 20 Mbit/s | 100 MB | 5.0 s | 20.0 s (4.00×) | 15.0 s (3.00×) | Recorded writes of PostgreSQL; 30 ms, no loss |\n" +
+		"| Random data, LAN 1000 Mbit/s | 900 MB | 10.0 s | 9.0 s (0.90×) | 8.0 s (0.80×) | The worst case |\n" +
+		"\nafter\n"
+	got, err := quoteSpeeds("before\n"+readmeHead+"| old |\n\nafter\n", []speedBar{worst, other, quoted})
+	if err != nil || got != want {
+		t.Errorf("got %q (%v), want %q", got, err, want)
 	}
 }

@@ -28,6 +28,8 @@ type options struct {
 	secondsGiven bool             // -seconds is on the command line
 	network      *harness.Network // if set, the node of withTwoSites runs on its other machine
 
+	mirrored string // if set, both files of a contender's mirror start as copies of this image
+
 	scale int // pgbench's scale factor
 
 	logBytes int64 // bytes of log that the job "start" writes
@@ -101,7 +103,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		case "link-speed":
 			table, err = linkSpeedJob().run(ctx, o)
 			if err == nil && o.out != "" {
-				err = plotLinkSpeed(o.out, table)
+				err = publishLinkSpeed(o.out, table)
 			}
 		case "journal":
 			table, err = measureJournal(ctx, o)

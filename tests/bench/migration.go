@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/weirstor/weir/tests/harness"
 )
 
 const (
@@ -121,11 +119,7 @@ func (m databaseMigration) withMirror(ctx context.Context, o options, dir string
 }
 
 func (m databaseMigration) measure(ctx context.Context, o options, tool migrationTool) (r migrationResult, err error) {
-	before, err := bytesOnLink(ctx, o.network)
-	if err != nil {
-		return r, err
-	}
-
+	before := bytesOnPort()
 	err = withSlowLink(ctx, o, migrationKbit, func(ctx context.Context) (err error) {
 		r, err = m.migrate(ctx, tool, time.Duration(o.seconds)*time.Second)
 		return err
@@ -134,12 +128,7 @@ func (m databaseMigration) measure(ctx context.Context, o options, tool migratio
 		return r, err
 	}
 
-	after, err := bytesOnLink(ctx, o.network)
-	if err != nil {
-		return r, err
-	}
-
-	r.linkBytes = after - before
+	r.linkBytes = bytesOnPort() - before
 	return r, tool.compare(ctx)
 }
 
@@ -180,17 +169,4 @@ func (m databaseMigration) migrate(ctx context.Context, tool migrationTool, limi
 	err = tool.cutOver(ctx)
 	t.done = time.Since(began)
 	return t, err
-}
-
-// bytesOnLink returns the kernel's count of the bytes that have crossed the link in both
-// directions.
-func bytesOnLink(ctx context.Context, network *harness.Network) (int64, error) {
-	const counters = "/sys/class/net/eth0/statistics/"
-	out, err := harness.Run(ctx, network.On(secondaryMachine, "cat", counters+"rx_bytes", counters+"tx_bytes")...)
-	if err != nil {
-		return 0, err
-	}
-	var received, sent int64
-	_, err = fmt.Sscan(out, &received, &sent)
-	return received + sent, err
 }

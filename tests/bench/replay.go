@@ -217,7 +217,7 @@ func (l recordedLoad) turn(ctx context.Context, idle time.Duration, r replicator
 
 // prepare gives both sites of r the content that precedes the writes.
 func (l recordedLoad) prepare(ctx context.Context, r replicator) error {
-	if l.before != "" {
+	if l.before != "" && !r.filled {
 		_, err := harness.Run(ctx, "nbdcopy", "--connections=1", "--destination-is-zero", "--flush", l.before, r.uri)
 		if err != nil {
 			return err

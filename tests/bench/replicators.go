@@ -18,6 +18,7 @@ import (
 type replicator struct {
 	*process
 	replica string // path of the copy at the other site
+	filled  bool   // both sites already have the content of options.mirrored
 	pids    []int
 	costs   func() (replayCosts, error)
 
@@ -37,7 +38,7 @@ var (
 	compressingMirror = contender{mirrorName + " with zstd", withCompressingMirror}
 )
 
-// run calls use with new servers whose export is empty, and then removes them.
+// run calls use with new servers, and then removes them.
 func (c contender) run(ctx context.Context, o options, use func(replicator) error) error {
 	err := withTempDir("", func(dir string) error { return c.with(ctx, o, dir, use) })
 	if err != nil {
@@ -93,7 +94,7 @@ type replicaServer func(*qemuMirror, context.Context, *harness.Network) (addr st
 func withMirror(ctx context.Context, o options, dir string, serve replicaServer, use func(replicator) error) (err error) {
 	m := &qemuMirror{source: filepath.Join(dir, "source.raw"), replica: filepath.Join(dir, "replica.raw")}
 	for _, path := range []string{m.source, m.replica} {
-		if err := createSparse(path, o.export); err != nil {
+		if err := createImage(ctx, path, o.mirrored, o.export); err != nil {
 			return err
 		}
 	}
@@ -104,7 +105,7 @@ func withMirror(ctx context.Context, o options, dir string, serve replicaServer,
 		return err
 	}
 
-	uri, err := m.serveSource(ctx, o, addr, "none") // both files are empty
+	uri, err := m.serveSource(ctx, o, addr, "none") // both files are equal
 	if err != nil {
 		return err
 	}
@@ -114,6 +115,7 @@ func withMirror(ctx context.Context, o options, dir string, serve replicaServer,
 	r := replicator{
 		process: source,
 		replica: m.replica,
+		filled:  o.mirrored != "",
 		pids:    []int{source.pid, destination.pid},
 		deliver: m.deliver,
 	}

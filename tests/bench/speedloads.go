@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/tests/harness"
 )
 
 // speedContent is a kind of load in the job "link-speed".
@@ -21,6 +23,7 @@ type speedContent struct {
 var (
 	databaseContent  = speedContent{"Database", withDatabaseLoad}
 	programsContent  = speedContent{"New programs", programsImage.withLoad}
+	overwriteContent = speedContent{"Programs over old ones", withOverwriteLoad}
 	shortCopyContent = speedContent{"A short copy", programsImage.withLoad}
 	randomContent    = speedContent{"Random data", randomImage.withLoad}
 )
@@ -65,23 +68,57 @@ func withDatabaseLoad(ctx context.Context, o options, use func(recordedLoad) err
 		}
 
 		return withTempDir("", func(dir string) error {
-			load := recordedLoad{
-				before: filepath.Join(dir, "before.raw"),
-				after:  filepath.Join(dir, "after.raw"),
-				writes: firstWrites(writes, o.imageMiB<<20),
-			}
-
-			for _, path := range []string{load.before, load.after} {
-				if err := recordedImage.copyTo(ctx, o, path); err != nil {
-					return err
-				}
-			}
-			if err := applyWrites(load.after, load.writes); err != nil {
+			before := filepath.Join(dir, "before.raw")
+			if err := recordedImage.copyTo(ctx, o, before); err != nil {
 				return err
 			}
-			return use(load)
+			return withLoad(ctx, before, firstWrites(writes, o.imageMiB<<20), use)
 		})
 	})
+}
+
+// withOverwriteLoad calls use with the writes that copy the second half of an image of programs over
+// its first half.
+func withOverwriteLoad(ctx context.Context, o options, use func(recordedLoad) error) error {
+	half := o.imageMiB << 20
+	o.imageMiB *= 2
+	path, err := programsImage.in(ctx, o, "")
+	if err != nil {
+		return err
+	}
+
+	return withMapped(path, func(image []byte) error {
+		return withLoad(ctx, "", imageWrites(image[:half]), func(first recordedLoad) error {
+			return withLoad(ctx, first.after, imageWrites(image[half:]), use)
+		})
+	})
+}
+
+// withLoad calls use with the load that applies the writes to the image at the path before, or to
+// an empty volume if that is "".
+func withLoad(ctx context.Context, before string, writes []recordedWrite, use func(recordedLoad) error) error {
+	return withTempDir("", func(dir string) error {
+		load := recordedLoad{before: before, after: filepath.Join(dir, "after.raw"), writes: writes}
+		if err := createImage(ctx, load.after, before, databaseVolumeBytes); err != nil {
+			return err
+		}
+		if err := applyWrites(load.after, writes); err != nil {
+			return err
+		}
+		return use(load)
+	})
+}
+
+// createImage creates a sparse file of size bytes. It begins with the image at the path from, unless
+// that is "".
+func createImage(ctx context.Context, path, from string, size int64) error {
+	if from == "" {
+		return createSparse(path, size)
+	}
+	if _, err := harness.Run(ctx, "cp", "--sparse=always", from, path); err != nil {
+		return err
+	}
+	return os.Truncate(path, size)
 }
 
 // keptRecording returns the path of a file with the NBD requests of the recorded database. The file

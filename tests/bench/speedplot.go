@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -12,9 +14,9 @@ import (
 // speedBar is one case in the chart of the job "link-speed".
 type speedBar struct {
 	speedCase
-	written    float64 // MB
-	weir, peer float64 // seconds
-	ratio      float64 // of the rates
+	written                    float64 // MB
+	weir, installed, tuned     float64 // seconds
+	installedRatio, tunedRatio float64 // Weir's rate, divided by that of a mirror
 }
 
 // speedBars returns the cases that a table of the job has.
@@ -31,10 +33,12 @@ func speedBars(table string) ([]speedBar, error) {
 
 		bar := speedBar{speedCase: c}
 		figures := map[string]*float64{
-			writtenColumn:     &bar.written,
-			weirSecondsColumn: &bar.weir,
-			peerSecondsColumn: &bar.peer,
-			speedRatioColumn:  &bar.ratio,
+			writtenColumn:          &bar.written,
+			weirSecondsColumn:      &bar.weir,
+			installedSecondsColumn: &bar.installed,
+			tunedSecondsColumn:     &bar.tuned,
+			installedRatioColumn:   &bar.installedRatio,
+			tunedRatioColumn:       &bar.tunedRatio,
 		}
 		for column, figure := range figures {
 			if _, err := fmt.Sscan(cells[slices.Index(columns, column)], figure); err != nil {
@@ -47,28 +51,83 @@ func speedBars(table string) ([]speedBar, error) {
 	return bars, nil
 }
 
-// plotLinkSpeed draws a table of the job as images/speed.svg beside the file out.
-func plotLinkSpeed(out, table string) error {
+// publishLinkSpeed draws a table of the job as images/speed.svg beside the file out, and quotes it
+// in the README one directory higher.
+func publishLinkSpeed(out, table string) error {
 	bars, err := speedBars(table)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(filepath.Dir(out), "images", "speed.svg"), []byte(speedChart(bars)), 0o644)
+
+	docs := filepath.Dir(out)
+	if err := os.WriteFile(filepath.Join(docs, "images", "speed.svg"), []byte(speedChart(bars)), 0o644); err != nil {
+		return err
+	}
+
+	path := filepath.Join(docs, "..", "README.md")
+	readme, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+
+	quoted, err := quoteSpeeds(string(readme), bars)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return os.WriteFile(path, []byte(quoted), 0o644)
+}
+
+// readmeHead begins the README's table.
+const readmeHead = "| Case | Written | Weir | Mirror as installed | Tuned mirror | Remark |\n|---|---:|---:|---:|---:|---|\n"
+
+// readmeRemarks has the cases that the README quotes besides the worst one, with their remarks.
+var readmeRemarks = map[string]string{
+	speedCase{content: databaseContent, line: dslLine}.name():  "Recorded writes of PostgreSQL; 30 ms, no loss",
+	speedCase{content: programsContent, line: vpnLine}.name():  "Like the first copy of a server; 40 ms, 0.1 % loss",
+	speedCase{content: randomContent, line: mobileLine}.name(): "Like videos or an encrypted disk; 60 ms, 1 % loss",
+	speedCase{content: randomContent, line: lanLine}.name():    "No delay or loss",
+}
+
+// quoteSpeeds returns the README with a new table. Its last row is the worst case against the tuned
+// mirror.
+func quoteSpeeds(readme string, bars []speedBar) (string, error) {
+	before, rest, found := strings.Cut(readme, readmeHead)
+	_, after, ends := strings.Cut(rest, "\n\n")
+	if !found || !ends {
+		return "", errors.New("the table of the job link-speed is missing")
+	}
+
+	var rows strings.Builder
+	quote := func(bar speedBar, remark string) {
+		fmt.Fprintf(&rows, "| %s | %.0f MB | %.1f s | %.1f s (%.2f×) | %.1f s (%.2f×) | %s |\n",
+			bar.name(), bar.written, bar.weir, bar.installed, bar.installedRatio, bar.tuned, bar.tunedRatio, remark)
+	}
+
+	worst := slices.MinFunc(bars, func(a, b speedBar) int { return cmp.Compare(a.tunedRatio, b.tunedRatio) })
+	for _, bar := range bars {
+		if remark := readmeRemarks[bar.name()]; remark != "" && bar.name() != worst.name() {
+			quote(bar, remark)
+		}
+	}
+	quote(worst, "The worst case")
+
+	return before + readmeHead + rows.String() + "\n" + after, nil
 }
 
 // The layout of the chart, in pixels.
 const (
-	chartWidth = 720
+	chartWidth = 840
 	chartTop   = 92 // of the first bar
-	barPitch   = 24
+	barPitch   = 22
 	contentGap = 14 // between two kinds of content
 
-	linkRight = 205 // right edge of the links' names
-	barsLeft  = 255 // leaves space for a label on each side of the bars
-	barsRight = 475
-	sizeRight = 586 // right edges of the columns of figures
-	weirRight = 645
-	peerRight = 704
+	lineRight = 300 // right edge of the lines' names
+	barsLeft  = 355 // leaves space for a label on each side of the bars
+	barsRight = 555
+
+	weirRight      = 660 // right edges of the columns of figures
+	tunedRight     = 715
+	installedRight = 824
 )
 
 // chartStyle gives the chart its own background, so that it is readable on any page, and follows
@@ -98,12 +157,12 @@ func speedChart(bars []speedBar) string {
 
 	var s svgText
 	s.text(16, 28, `font-size="16" font-weight="bold"`, title)
-	s.text(16, 48, note, "Weir's rate ÷ the rate of the faster QEMU mirror, until the other site has every write; logarithmic scale")
+	s.text(16, 48, note, "Weir's rate ÷ the rate of QEMU's mirror tuned with BBR, until the other site has every write; logarithmic scale")
 	s.text(even-8, chartTop-12, rightAligned+note, "← slower")
 	s.text(even+8, chartTop-12, note, "Weir is faster →")
-	s.text(sizeRight, chartTop-12, rightAligned+note, "written")
 	s.text(weirRight, chartTop-12, rightAligned+note, "Weir")
-	s.text(peerRight, chartTop-12, rightAligned+note, "mirror")
+	s.text(tunedRight, chartTop-12, rightAligned+note, "tuned")
+	s.text(installedRight, chartTop-12, rightAligned+note, "as installed")
 
 	y := chartTop - contentGap
 	for i, bar := range bars {
@@ -111,7 +170,7 @@ func speedChart(bars []speedBar) string {
 			y += contentGap
 			s.text(16, y+14, `font-weight="bold"`, bar.content.name)
 		}
-		s.bar(bar, y, even, position(bar.ratio))
+		s.bar(bar, y, even, position(bar.tunedRatio))
 		y += barPitch
 	}
 	fmt.Fprintf(&s, `<line x1="%d" x2="%[1]d" y1="%d" y2="%d"/>`+"\n", even, chartTop-24, y)
@@ -128,8 +187,8 @@ func speedScale(bars []speedBar) func(ratio float64) int {
 	lowest := 0.5
 	highest := 2.0
 	for _, bar := range bars {
-		lowest = min(lowest, bar.ratio)
-		highest = max(highest, bar.ratio)
+		lowest = min(lowest, bar.tunedRatio)
+		highest = max(highest, bar.tunedRatio)
 	}
 
 	return func(ratio float64) int {
@@ -141,12 +200,12 @@ func speedScale(bars []speedBar) func(ratio float64) int {
 // bar draws the row of one case at the height y. Its bar reaches from start to end.
 func (s *svgText) bar(bar speedBar, y, start, end int) {
 	const rightAligned, bold = `text-anchor="end"`, ` font-weight="bold"`
-	label := fmt.Sprintf("%.2f×", bar.ratio)
+	label := fmt.Sprintf("%.2f×", bar.tunedRatio)
 	baseline := y + 14
-	s.text(linkRight, baseline, rightAligned, bar.link())
+	s.text(lineRight, baseline, rightAligned, bar.line.String())
 
 	class := "faster"
-	if bar.ratio < 1 {
+	if bar.tunedRatio < 1 {
 		class = "slower"
 		s.text(end-5, baseline, rightAligned+bold, label)
 	} else {
@@ -157,7 +216,7 @@ func (s *svgText) bar(bar speedBar, y, start, end int) {
 	width := max(start, end) - left
 	fmt.Fprintf(s, `<rect class="%s" x="%d" y="%d" width="%d" height="18"/>`+"\n", class, left, y, width)
 
-	s.text(sizeRight, baseline, rightAligned, fmt.Sprintf("%.0f MB", bar.written))
 	s.text(weirRight, baseline, rightAligned, fmt.Sprintf("%.1f s", bar.weir))
-	s.text(peerRight, baseline, rightAligned, fmt.Sprintf("%.1f s", bar.peer))
+	s.text(tunedRight, baseline, rightAligned, fmt.Sprintf("%.1f s", bar.tuned))
+	s.text(installedRight, baseline, rightAligned, fmt.Sprintf("%.1f s (%.1f×)", bar.installed, bar.installedRatio))
 }
