@@ -476,6 +476,10 @@ func (f *fake) SetGroupMode(_ context.Context, group string, m api.GroupMode) (a
 	return m, nil
 }
 
+func (f *fake) SetLimit(_ context.Context, change api.LimitChange) (api.Link, error) {
+	return api.Link{Limit: &api.Limit{Schedule: change.Schedule, Zone: change.Zone}}, nil
+}
+
 func (f *fake) FilePlace(_ context.Context, volume, path string) (api.FilePlace, error) {
 	return api.FilePlace{Volume: volume, Path: path, Type: "file", Inode: 12}, nil
 }

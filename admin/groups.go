@@ -22,6 +22,8 @@ type Groups interface {
 	// carry it out, which disconnects the group's hosts. It returns api.ErrConflict if there is
 	// nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
+	// SetLimit durably changes the bandwidth limit that the gateway's groups and restores share.
+	SetLimit(ctx context.Context, change api.LimitChange) (api.Link, error)
 }
 
 // GroupSettings changes the settings of groups.
@@ -73,6 +75,9 @@ func groupRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.SetGroupMode, func(ctx context.Context, in calls.ToGroup[api.GroupMode]) (api.GroupMode, error) {
 			return b.GroupSettings.SetGroupMode(ctx, in.Group, in.Body)
+		}),
+		jsonRoute(calls.SetLimit, func(ctx context.Context, in calls.With[api.LimitChange]) (api.Link, error) {
+			return b.Groups.SetLimit(ctx, in.Body)
 		}),
 		jsonRoute(calls.ExplainLag, func(ctx context.Context, in calls.OfGroup) (api.Lag, error) {
 			return b.LagExplainer.ExplainLag(ctx, in.Group)

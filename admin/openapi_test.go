@@ -140,7 +140,7 @@ const introduction = "Storage-appliance gateway and its provider cluster. A long
 var tags = []struct{ name, description, segments string }{
 	{"appliance", "Set-up and maintenance of an appliance", "appliance system"},
 	{"volumes", "Volumes, and the hosts that attach them", "volumes sessions"},
-	{"groups", "Consistency groups and their replication", "groups seeds"},
+	{"groups", "Consistency groups and their replication", "groups seeds limit"},
 	{"snapshots", "Recovery points, snapshots and clones", "snapshots snapshot-at schedules moments clones pins"},
 	{"disks", "Standby disks", "disks"},
 	{"machines", "Protected VMs and servers", "machines protections vms"},

@@ -191,6 +191,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)
 	s.overview.Failbacks, s.overview.Places = s.failbacks.Unfinished, s.writtenPlaces
 	s.clusterSettings = &clustersettings.Mirror{Proc: p, Cluster: c, Plans: s.plans, Policies: s.policies}
+	s.overview.Link = s.shared.Link
 	s.overview.Machines = s.machines.MachineList
 	s.overview.BeforeBackup = s.clusterSettings.Sync
 	s.pair = pairservice.NewService(l.supervisor)

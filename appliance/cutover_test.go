@@ -49,7 +49,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	conf := testConfig(t)
 	conf.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 4096}}
 	conf.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: filepath.Join(t.TempDir(), "disk")}}
-	conf.Limit = "128Mbit"
+	conf.Groups = limitedMain("128Mbit")
 	s := start(t, api.RoleAll, conf)
 	defer stop(t, s)
 
@@ -165,7 +165,7 @@ func TestCutoverCoversAllVolumes(t *testing.T) {
 // A handover during a first sync would leave neither gateway able to serve the volume.
 func TestHandoverNeedsFirstSync(t *testing.T) {
 	c, ctx, image := testConfig(t), t.Context(), filepath.Join(t.TempDir(), "old.raw")
-	c.Limit = "1Mbit"
+	c.Groups = limitedMain("1Mbit")
 	content := make([]byte, 8<<20)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(content) // never fails
 

@@ -25,7 +25,8 @@ func noiseOf(seed byte, n int) []byte {
 // holds good.
 func startForDiscard(t *testing.T, good []byte, limit string) *System {
 	c := testConfig(t)
-	c.Volumes, c.Limit = []config.Volume{{Name: "web", Size: 4 << 20}, {Name: "db", Size: 1 << 20}}, limit
+	c.Volumes = []config.Volume{{Name: "web", Size: 4 << 20}, {Name: "db", Size: 1 << 20}}
+	c.Groups = limitedMain(limit)
 	s := start(t, api.RoleAll, c)
 	put(t, s, "web", good, 0)
 	ending(t, nil)(s.points.CreateSnapshot(t.Context(), "main", "night"))

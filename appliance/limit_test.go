@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
 )
 
 // The bandwidth limit is shown, survives restarts, follows its schedule, and can be reset to the
@@ -36,6 +37,43 @@ func TestLimit(t *testing.T) {
 	if got, err := change(s, api.LimitDefault, ""); err != nil || got.Schedule != "unlimited" || got.BitsPerSecond != 0 || !got.Until.IsZero() {
 		t.Errorf("%+v, %v", got, err)
 	}
+}
+
+// limitedMain configures a limit of its own for group main. The gateway's limit would not apply to
+// the node in the same process.
+func limitedMain(schedule string) []config.Group {
+	return []config.Group{{Name: api.DefaultGroup, Limit: schedule}}
+}
+
+// The gateway's limit overrides the configured one, also after a restart. Groups follow it unless
+// they have their own.
+func TestGatewayLimit(t *testing.T) {
+	c, ctx, ok := withGroups(testConfig(t)), t.Context(), ending(t, nil)
+	c.Limit = "9Mbit"
+	s := start(t, api.RoleAll, c)
+	defer func() { stop(t, s) }()
+
+	check := func(gateway string) {
+		t.Helper()
+		all, mail, shop := s.overview.Status().Limit(), shownGroup(s, "mail").Limit, shownGroup(s, "shop").Limit
+		if all.InForce != gateway || mail.InForce != gateway || !mail.Shared || shop.InForce != "3Mbit" || shop.Shared {
+			t.Errorf("the gateway has %+v, mail %+v and shop %+v; want %s, and 3Mbit for shop", all, mail, shop, gateway)
+		}
+	}
+
+	ok(s.groupControl.ChangeGroup(ctx, "shop", api.GroupChange{Limit: &api.LimitChange{Schedule: "3Mbit"}}))
+	ok(s.gateway.SetLimit(ctx, api.LimitChange{Schedule: "512kbit"}))
+	for _, bad := range []string{"", "fast", "9Mbit; mon 1Mbit"} {
+		ending(t, api.ErrInvalid)(s.gateway.SetLimit(ctx, api.LimitChange{Schedule: bad}))
+	}
+	check("512kbit")
+
+	stop(t, s)
+	s = start(t, api.RoleAll, c)
+	check("512kbit")
+
+	ok(s.gateway.SetLimit(ctx, api.LimitChange{Schedule: api.LimitDefault}))
+	check("9Mbit")
 }
 
 // The lag alert uses the group's RPO as its limit, immediately and after restarts.

@@ -62,6 +62,14 @@ var (
 		}),
 	})
 
+	SetLimit = declare[With[api.LimitChange], api.Link]("setLimit", "PUT /limit", Spec{
+		Summary: "Set the bandwidth limit of the whole gateway; it applies at once, and survives a restart",
+		State:   part(GetStatus, func(s api.Status) any { return s.Limit().Setting() }),
+		keeps: keeping(GetStatus, func(in *With[api.LimitChange], now api.Status, _ []byte) {
+			in.Body.Zone = now.Limit().Setting().Zone
+		}),
+	})
+
 	ExplainLag = declare[OfGroup, api.Lag]("explainLag", "GET /groups/{group}/lag", Spec{
 		Summary: "Show why a group lags: the time of each stage of replication, and which stage is the bottleneck",
 	})

@@ -48,7 +48,8 @@ type settingsView struct {
 	OfGroup bool // the page shows one group and no system settings
 	Volumes []volumeSetting
 	Groups  []groupSetting
-	Locks   bool // locks can be set at this daemon
+	Link    *api.Link // of a gateway; nil on the page of a group
+	Locks   bool      // locks can be set at this daemon
 	Alerts  api.Alerts
 	Users   []api.User // only for admins, like the tokens
 	Tokens  []api.Token
@@ -81,6 +82,10 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 		}
 	} else if listed := listedGroups(v.status); len(listed) == 1 && !v.scope().OnlyMachines() {
 		groups = listed
+	}
+
+	if !view.OfGroup {
+		view.Link = v.status.Link
 	}
 
 	for _, x := range v.status.Volumes {
@@ -131,6 +136,10 @@ func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 
 	if view.OfGroup {
 		return parts, nil
+	}
+
+	if view.Link != nil {
+		parts = append(parts, part{"link-now", "linknow", view.Link})
 	}
 
 	parts = append(parts, part{"alerts", "alertsnow", view.Alerts})

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migration/migrate"
@@ -26,7 +27,7 @@ func TestHeldWritesEndAtStop(t *testing.T) {
 		Config:   c,
 		Log:      slog.New(slog.DiscardHandler),
 		EventLog: admin.NewEventLog(),
-	}, nil, nil, nil, nil, nil)
+	}, new(cluster.Client), nil, nil, nil, nil)
 
 	if err := shared.Open(); err != nil {
 		t.Fatal(err)

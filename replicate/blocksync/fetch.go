@@ -1,6 +1,7 @@
 package blocksync
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -143,7 +144,26 @@ func (s *Source) fetch(ctx context.Context, buf *batchBuffer, blocks []int64) ([
 		return nil, nil
 	}
 	data := buf[:len(blocks)*leaf.BlockSize]
-	return data, s.fetchInto(ctx, data, blocks, s.bottleneck.isProcessor())
+	for done := 0; done < len(blocks); {
+		part := blocks[done:min(len(blocks), done+blocksPerRead(s.conn))]
+		into := data[done*leaf.BlockSize:][:len(part)*leaf.BlockSize]
+		if err := s.fetchInto(ctx, into, part, s.bottleneck.isProcessor()); err != nil {
+			return data, err
+		}
+		done += len(part)
+	}
+	return data, nil
+}
+
+// blocksPerRead returns readBlocks, or fewer while a bandwidth limit applies to conn.
+func blocksPerRead(conn grpc.ClientConnInterface) int {
+	switch c := conn.(type) {
+	case timeoutConn:
+		return blocksPerRead(c.ClientConnInterface)
+	case *rpc.Client:
+		return cmp.Or(int(c.ReadBytesMax()/leaf.BlockSize), readBlocks)
+	}
+	return readBlocks
 }
 
 func (s *Source) fetchInto(ctx context.Context, data []byte, blocks []int64, fast bool) error {
@@ -156,7 +176,7 @@ func (s *Source) fetchInto(ctx context.Context, data []byte, blocks []int64, fas
 	}
 
 	began := time.Now()
-	reply, err := rpc.NewBlocksClient(s.conn).ReadBlocks(ctx, request)
+	reply, err := rpc.NewBlocksClient(s.conn).ReadBlocks(ctx, request, rpc.ReplyBytes{Max: int64(len(data))})
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,9 @@ const (
 	limitBurst = 100 * time.Millisecond
 )
 
-// Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic
-// counts them. The zero value is unlimited. It is safe for concurrent use.
+// Limit caps the combined send rate of connections, in bytes as Traffic counts them. It separately
+// holds the reads of recovery points to the same rate. The zero value is unlimited. It is safe for
+// concurrent use.
 type Limit struct {
 	queue sync.Mutex // held by the write whose turn it is, so that no connection starves
 
@@ -25,7 +26,8 @@ type Limit struct {
 	rate      float64 // bytes per second; 0: no limit
 	bucket    *rate.Limiter
 	heldUntil time.Time     // when the latest wait for the limit ends
-	changed   chan struct{} // closed when the rate changes, to wake waiters
+	changed   chan struct{} // closed when a wait may have become shorter
+	reads     readDebt
 }
 
 // Set changes the limit, including for writes that are already waiting. 0 removes the limit.
@@ -40,11 +42,21 @@ func (l *Limit) Set(bytesPerSecond float64) {
 	burst := int(limitBurst.Seconds() * bytesPerSecond)
 	l.rate, l.bucket = bytesPerSecond, rate.NewLimiter(rate.Limit(bytesPerSecond), burst+limitSlice)
 	l.bucket.ReserveN(time.Now(), burst) // A new limit starts without a burst.
+	l.wakeLocked()
+}
 
+func (l *Limit) wakeLocked() {
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}
+}
+
+func (l *Limit) changedLocked() <-chan struct{} {
+	if l.changed == nil {
+		l.changed = make(chan struct{})
+	}
+	return l.changed
 }
 
 // take deducts n bytes if the bucket holds them. Otherwise it returns the time to wait,
@@ -63,13 +75,9 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 		return 0, nil
 	}
 
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-
 	wait = time.Duration(math.Ceil(missing / l.rate * float64(time.Second)))
 	l.heldUntil = now.Add(wait)
-	return wait, l.changed
+	return wait, l.changedLocked()
 }
 
 // limitMemory is how long a limit still counts as throttling after it last delayed a write. It
@@ -89,23 +97,23 @@ func (t *Traffic) Throttled() bool {
 func (l *Limit) wait(n int, ended <-chan struct{}) bool {
 	l.queue.Lock()
 	defer l.queue.Unlock()
+	return await(func(now time.Time) (time.Duration, <-chan struct{}) { return l.take(n, now) }, ended)
+}
 
+// await calls take until it asks for no further wait. It returns false if ended is closed first.
+func await(take func(now time.Time) (wait time.Duration, changed <-chan struct{}), ended <-chan struct{}) bool {
 	for {
-		d, changed := l.take(n, time.Now())
-		if d <= 0 {
+		wait, changed := take(time.Now())
+		if wait <= 0 {
 			return true
 		}
 
-		t := time.NewTimer(d)
 		select {
-		case <-t.C:
+		case <-time.After(wait):
 		case <-changed:
 		case <-ended:
-			t.Stop()
 			return false
 		}
-
-		t.Stop()
 	}
 }
 

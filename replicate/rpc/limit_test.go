@@ -79,3 +79,31 @@ func TestLimitChanges(t *testing.T) {
 		t.Errorf("a write whose limit was lifted: %v, %d bytes in all", err, traffic.Sent.Load())
 	}
 }
+
+// Reads get the limit's rate in the bytes that cross the line, however well they compress, and a
+// short read does not wait behind them.
+func TestLimitPacesReads(t *testing.T) {
+	const rate, seconds = 64_000, 600
+	for _, reply := range []int64{readSliceMin, readSliceMin / 10} {
+		var l Limit
+		l.Set(rate)
+
+		start := time.Now()
+		var received int64
+		for now := start; now.Sub(start) < seconds*time.Second; {
+			if wait, _ := l.takeRead(readSliceMin, now); wait > 0 {
+				now = now.Add(wait)
+				continue
+			}
+			if wait, _ := l.takeRead(4096, now); wait > 0 {
+				t.Fatalf("a short read waits for %v", wait)
+			}
+			l.chargeRead(reply-readSliceMin, now)
+			received += reply + 4096
+		}
+
+		if want := int64(rate * seconds); received < want || received > want+2*readSliceMin {
+			t.Errorf("with replies of %d bytes, %d bytes were received, want %d", reply, received, want)
+		}
+	}
+}

@@ -17,11 +17,15 @@ const roundTripMax = 5 * time.Second
 // However many groups there are, they use two connections to a node: one for bulk data, and one for
 // small calls and important data, which overtake it. The daemon therefore competes with other users
 // of the line as one or two TCP flows. Clients without a Traffic, such as the poll of the status,
-// share a third connection that no limit delays. A limit paces a whole connection, so a group with
-// a limit of its own also has connections of its own.
+// share a third connection, on which only reads wait for a limit. A limit paces a whole connection,
+// so a group with a limit of its own also has connections of its own.
 //
 // The zero value is ready to use. It is safe for concurrent use.
 type Line struct {
+	// Limit is the gateway's limit. It applies to the Traffics that have it as their Common, and to
+	// the reads of Clients without a Traffic, except with a node on this computer.
+	Limit Limit
+
 	link     fair.Link     // lets the connections for important data overtake the others
 	received atomic.Uint64 // bytes, for all Traffics
 
@@ -35,9 +39,15 @@ type Line struct {
 // laneKey selects one of the connections of a Line.
 type laneKey struct {
 	addr  string
-	limit *Limit // nil: the lane of the Clients without a Traffic
-	own   bool   // limit belongs to one group
+	limit sendLimit // nil: the lane of the Clients without a Traffic
+	own   bool      // limit belongs to one group
 	bulk  bool
+}
+
+// sendLimit paces the writes of a connection. Its values are comparable.
+type sendLimit interface {
+	limited() bool
+	wait(n int, ended <-chan struct{}) bool
 }
 
 // Received returns the bytes that the groups' connections have received.
@@ -60,6 +70,10 @@ func (l *Line) RoundTrip() (longest time.Duration) {
 // caller must release the lane.
 func (l *Line) acquire(key laneKey, c *Client) (*lane, error) {
 	node := l.proberOf(key.addr)
+	if shared, ok := key.limit.(*Limit); ok && !key.own {
+		key.limit = unlessLocal{shared, node}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 

@@ -3,11 +3,14 @@ package rpc
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/target/backoff"
@@ -38,15 +41,25 @@ func (c *Client) callNode(ctx context.Context, addr, method string, args, reply 
 	call, leave := context.WithCancelCause(ctx)
 	defer context.AfterFunc(c.closed, func() { leave(nil) })()
 
+	settle := c.paceRead(call, addr, args, opts)
+
 	looked := make(chan struct{})
 	timer := time.AfterFunc(c.probeAfter, func() {
 		defer close(looked)
 		c.monitorCall(call, leave, l)
 	})
 
+	var node peer.Peer
+	var trailer metadata.MD
+	opts = append(slices.Clip(opts), grpc.Peer(&node), grpc.Trailer(&trailer))
 	err = c.opt.Traffic.send(call, leave, l, size, reply, func() error {
 		return FromStatus(l.cc.Invoke(call, method, args, reply, opts...))
 	})
+
+	settle(messageBytes(reply))
+	if err == nil {
+		l.node.local.Store(sameComputer(&node, trailer))
+	}
 
 	cause := context.Cause(call)
 	left := errors.As(cause, new(*NotLeader)) || errors.Is(cause, errRerouted)
@@ -88,6 +101,7 @@ type prober struct {
 	leader string    // result of the last probe: the node that leads instead, or ""
 
 	heard atomic.Int64 // when data last arrived from the node; Unix nanoseconds
+	local atomic.Bool  // the latest answer has come from this computer
 }
 
 func (w *prober) noteHeard() { w.heard.Store(time.Now().UnixNano()) }

@@ -16,7 +16,7 @@ import (
 type Traffic struct {
 	Sent     atomic.Uint64 // bytes
 	Received atomic.Uint64 // bytes
-	Limit    Limit         // limits the send rate
+	Limit    Limit         // the group's own limit
 
 	// Common, if not nil, replaces Limit with a limit that is shared with other Traffics. Change it
 	// with SetCommon.

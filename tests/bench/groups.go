@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -93,7 +95,21 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 	}
 	defer func() { err = errors.Join(err, s.node.Kill()) }()
 
-	if s.gateway, err = start("gateway", append(gateway, "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off")); err != nil {
+	// A gateway's limit does not apply to a node on the same computer, unless a relay is in between.
+	nodeAddr := addr
+	if o.network == nil && slices.Contains(gateway, "--limit") {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		relay := harness.NewProxy(listener, func(ctx context.Context) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		})
+		defer relay.Close()
+		nodeAddr = relay.Addr()
+	}
+
+	if s.gateway, err = start("gateway", append(gateway, "--providers", nodeAddr, "--nbd", "127.0.0.1:0", "--iscsi", "off")); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.gateway.Kill()) }()

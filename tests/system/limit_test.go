@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// A bandwidth limit throttles replication and appears in the status. Lifting it takes effect at
+// A group's limit throttles replication and appears in the status. Lifting it takes effect at
 // once, also for transfers in progress.
 func TestLimitOfLink(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
-	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--limit", "else 512kbit", "--limit-zone", "UTC"))
+	d := start(t, ctx, upSpec(t, "--volume", "v:64M"))
+	weir(t, ctx, d, "group", "limit", "else 512kbit", "--zone", "UTC")
 	const size = 8 << 20 // takes more than two minutes at the limit
 	content := make([]byte, size)
 	_, _ = rand.Read(content)

@@ -73,6 +73,12 @@ var settingCases = []settingCase{
 		changed: `"in_force":"800Mbit"`, kept: `"zone":"UTC"`,
 	},
 	{
+		call: calls.SetLimit.Spec, path: "/limit", read: "/status",
+		both: `{"schedule": "700Mbit", "zone": "Europe/Vienna"}`, one: `{"schedule": "600Mbit"}`,
+		command: "group limit --all 600Mbit",
+		changed: `"in_force":"600Mbit"`, kept: `"zone":"Europe/Vienna"`,
+	},
+	{
 		call: calls.ChangeGroup.Spec, path: ofMain,
 		both: `{"standby": {"mode": "auto", "except": ["v"]}}`, one: `{"standby": {"mode": "none"}}`,
 		command: "group standby none",

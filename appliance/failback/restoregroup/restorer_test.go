@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
@@ -115,7 +116,7 @@ func mainHome(t *testing.T, dir string) *group.Home {
 		Config:   c,
 		Log:      slog.New(slog.DiscardHandler),
 		EventLog: admin.NewEventLog(),
-	}, nil, nil, nil, nil, nil)
+	}, new(cluster.Client), nil, nil, nil, nil)
 
 	if err := shared.Open(); err != nil {
 		t.Fatal(err)

@@ -29,13 +29,13 @@ const (
 )
 
 // Client is this process's view of the provider cluster. One goroutine polls the status and caches
-// it. Polling has its own connection on the line, so that neither data nor a limit delays it.
+// it. Polling has its own connection on the line, so that neither replication nor a limit delays it.
 type Client struct {
 	proc      *daemon.Process
 	LocalNode *raftstore.Node // the provider node of this process; nil in role gateway
 	book      *addressBook
 
-	line     rpc.Line // shared by Conn and the groups
+	Line     rpc.Line // shared by Conn and the groups
 	Conn     *rpc.Client
 	Records  // its Calls use Conn
 	identity *certs.Loaded
@@ -82,7 +82,7 @@ type Reporter interface {
 // process runs no provider node.
 func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (err error) {
 	c.LocalNode, c.self, c.book = local, self, &addressBook{proc: c.proc, local: local}
-	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS(), Line: &c.line}); err != nil {
+	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS(), Line: &c.Line}); err != nil {
 		return err
 	}
 
@@ -134,7 +134,7 @@ func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() e
 		Addresses: c.book.providers(),
 		TLS:       c.identity.TLS(),
 		Traffic:   traffic,
-		Line:      &c.line,
+		Line:      &c.Line,
 	}); err != nil {
 		return nil, nil, err
 	}
@@ -202,7 +202,7 @@ func (c *Client) SendReport(ctx context.Context) {
 }
 
 func (c *Client) poll(ctx context.Context) {
-	timeout := pollTimeout + 2*c.line.RoundTrip()
+	timeout := pollTimeout + 2*c.Line.RoundTrip()
 	call, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
@@ -246,7 +246,7 @@ func (c *Client) poll(ctx context.Context) {
 		}
 	}
 
-	c.mu.shipping.note(c.line.Received())
+	c.mu.shipping.note(c.Line.Received())
 }
 
 // storeStatusLocked caches status, unless the cached status was requested later.

@@ -69,6 +69,9 @@ func (gw *Gateway) Start(ctx context.Context) error {
 		return err
 	}
 
+	// The schedules must already run during a restore for which the start waits.
+	gw.proc.Closers.Every("limits of the link", settings.LimitTick, func(context.Context) { gw.shared.ApplyLimitSchedules(gw.groups.All()) })
+
 	var now, later []*group.Entry
 	for _, entry := range gw.groups.All() {
 		if f := entry.Record.Get(); f.Act == group.ActRestore && f.Deleted == nil && len(gw.groups.All()) > 1 { // a restore may take hours, or wait for the cluster
@@ -92,7 +95,6 @@ func (gw *Gateway) Start(ctx context.Context) error {
 
 	gw.cluster.OnPoll(func() { gw.each(migration.UpdateForecast) })
 	gw.cluster.OnPoll(func() { gw.each((*group.Group).EndDecisionIfPurged) })
-	gw.proc.Closers.Every("limits of the link", settings.LimitTick, func(context.Context) { gw.each(func(g *group.Group) { g.Settings.ApplyLimitSchedule() }) })
 	gw.proc.Closers.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Sync(ctx) }) })
 	gw.proc.Closers.Every("settings at the provider", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.ProviderSettings.Sync(ctx) }) })
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
@@ -285,4 +287,12 @@ func (gw *Gateway) recoverMoves(groups []*group.Group) {
 	if err != nil {
 		gw.proc.Event("error", "volume.not_moved", fmt.Sprintf("an interrupted move continues at the next start: %v", err))
 	}
+}
+
+// SetLimit implements admin.Groups.
+func (gw *Gateway) SetLimit(_ context.Context, change api.LimitChange) (api.Link, error) {
+	if err := gw.shared.ChangeLimit(change); err != nil {
+		return api.Link{}, err
+	}
+	return gw.shared.Link(), nil
 }

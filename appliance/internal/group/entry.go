@@ -194,6 +194,7 @@ func NewEntry(shared *Shared, name string, now time.Time) *Entry {
 		home.Record, err = readRecord[Record](home.Proc.Files, home.RecordPath(), home.ReportRepair)
 	}
 
+	home.limitWhileClosed()
 	entry := &Entry{Home: home, Name: name, Record: home.Record}
 	st := &EntryState{Opened: now}
 	if last := entry.Record.Get().Granted; last != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
@@ -76,7 +77,8 @@ func unstartedGroup(t *testing.T) *Group {
 			Log:      slog.New(slog.DiscardHandler),
 			EventLog: admin.NewEventLog(),
 		},
-		Owner: servedOwner{},
+		Cluster: new(cluster.Client),
+		Owner:   servedOwner{},
 	}
 
 	if err := shared.Open(); err != nil {

@@ -84,11 +84,12 @@ func (g *Home) epoch() time.Duration {
 }
 
 func (g *Home) configuredLimit() settings.Limit {
-	return settings.Limit{
-		Schedule: cmp.Or(g.configured.Limit, g.Proc.Config.Limit),
-		Zone:     g.Proc.Config.LimitZone,
-		Shared:   g.configured.Limit == "",
-	}
+	return settings.Limit{Schedule: g.configured.Limit, Zone: g.Proc.Config.LimitZone}
+}
+
+// limitWhileClosed applies the bandwidth limit of a group that is not open, for its restore.
+func (g *Home) limitWhileClosed() {
+	cmp.Or(g.Record.Get().Limit, new(g.configuredLimit())).ApplyWhileClosed(&g.Traffic, &g.Shared.limit)
 }
 
 // volumeHeadroom is the space, in bytes, that volumes leave free in addition to the reserve of a

@@ -31,6 +31,8 @@ type GatewayFile struct {
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // per-volume overrides
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: the mode pages that iSCSI initiators have set
 
+	GatewayLimit *settings.Limit `json:"gateway_limit,omitempty"` // bandwidth limit of the whole gateway; nil for the configured one
+
 	HasAccessRules bool `json:"has_access_rules,omitempty"` // tells lost access rules from rules that were never set
 
 	// ClosesVolumes means that a volume without access rules is closed. Release 0.8.0, in which such a

@@ -8,19 +8,20 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group/settings"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/codec"
-	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Shared holds the resources that all groups use. Open prepares it before the first group is
@@ -41,7 +42,8 @@ type Shared struct {
 	Reservations *reservations
 	logs         *intercept.Pool
 	shippers     *replicate.Pool
-	limit        rpc.Limit // shared by all groups without a limit of their own
+	limit        settings.Limiter // the gateway's, which all groups without a limit of their own share
+	limitLoaded  atomic.Bool
 	codec        codec.Options
 	created      sync.Map // has the ID of each configured volume that this process has created
 }
@@ -77,6 +79,10 @@ func NewShared(p *daemon.Process, c *cluster.Client, pins *cluster.Pinner, renew
 // groups share.
 func (g *Shared) Open() (err error) {
 	if g.File, err = g.openFile(); err != nil {
+		return err
+	}
+
+	if err := g.loadLimit(); err != nil {
 		return err
 	}
 

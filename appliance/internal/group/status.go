@@ -205,7 +205,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
 		if s.group.Home.Traffic.Throttled() {
-			f.Limit, f.SharedLimit = s.group.Settings.Limit(), !s.group.Home.Traffic.Limited()
+			f.Limit = s.group.Settings.Limit()
 		}
 	}
 

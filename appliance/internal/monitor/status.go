@@ -43,6 +43,7 @@ type Overview struct {
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
 
+	Link           func() api.Link                 // set before the start
 	Machines       func() (api.MachineList, error) // set before the start
 	Failbacks      func() []api.FailbackRun        // set before the start
 	UnprotectedVMs func() []api.UnprotectedVM      // set before the start
@@ -271,6 +272,10 @@ func (s *Overview) gatherStatus() api.Status {
 		if own.Space != nil {
 			st.Space = []api.Space{*own.Space}
 		}
+	}
+
+	if s.proc.HasGateway() && s.proc.Secondary == nil { // also during the start, which may wait for a restore
+		st.Link = new(s.Link())
 	}
 
 	if s.proc.CheckStarted() != nil {

@@ -9,8 +9,8 @@ import (
 
 func TestLimitFollowsSchedule(t *testing.T) {
 	const schedule = "08:00-18:00 mon-fri 20Mbit; else 50Mbit"
-	l := &limiter{g: Group{Event: func(_, _, text string) { t.Log(text) }}, traffic: new(rpc.Traffic)}
-	if err := l.set(Limit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
+	l := &Limiter{Target: new(rpc.Limit)}
+	if err := l.Set(Limit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -19,8 +19,8 @@ func TestLimitFollowsSchedule(t *testing.T) {
 		at   time.Time
 		want string
 	}{{noon, "20Mbit"}, {noon.Add(6 * time.Hour), "50Mbit"}, {noon.Add(24 * time.Hour), "20Mbit"}} {
-		l.step(tc.at)
-		if got := l.describe(); got.InForce != tc.want {
+		l.Step(tc.at)
+		if got := l.Describe(); got.InForce != tc.want {
 			t.Errorf("at %s: %+v", tc.at, got)
 		}
 	}

@@ -21,9 +21,9 @@ type Values struct {
 // ManagerOptions connect a Manager to its group. All fields are required.
 type ManagerOptions struct {
 	Store           Store[Values]
-	ConfiguredLimit Limit
+	ConfiguredLimit Limit        // of this group alone
 	Traffic         *rpc.Traffic // of the group's connections
-	SharedLimit     *rpc.Limit   // of all groups without a limit of their own
+	SharedLimit     *Limiter     // of all groups without a limit of their own
 
 	ApplyWeight func()                    // applies the stored weight, or else the configured one
 	OnDegraded  func(on bool, why string) // see intercept.Options
@@ -35,12 +35,12 @@ type ManagerOptions struct {
 type Manager struct {
 	g       Group
 	opt     ManagerOptions
-	limiter *limiter
+	limiter *Limiter
 }
 
 // NewManager returns a manager. The stored values take effect with Apply.
 func NewManager(g Group, opt ManagerOptions) *Manager {
-	return &Manager{g: g, opt: opt, limiter: &limiter{g: g, traffic: opt.Traffic, shared: opt.SharedLimit}}
+	return &Manager{g: g, opt: opt, limiter: &Limiter{Target: &opt.Traffic.Limit}}
 }
 
 // Apply applies the stored mode, throttle and bandwidth limit.
@@ -48,7 +48,11 @@ func (m *Manager) Apply() error {
 	stored := m.opt.Store.Get()
 	m.ApplyMode()
 	m.g.Path.SetThrottle(stored.Throttle)
-	return m.limiter.set(*cmp.Or(stored.Limit, &m.opt.ConfiguredLimit))
+	if err := m.limiter.Set(*cmp.Or(stored.Limit, &m.opt.ConfiguredLimit)); err != nil {
+		return err
+	}
+	m.limiter.replace(m.opt.SharedLimit, m.opt.Traffic)
+	return nil
 }
 
 // ChangeObjective stores a recovery point objective, against which the lag is measured from now on.

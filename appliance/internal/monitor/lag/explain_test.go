@@ -66,7 +66,7 @@ func TestBottleneck(t *testing.T) {
 		"gateway's disk": {busy(stages.Log), api.LagGatewayDisk, "gateway's own disk"},
 		"link":           {busy(stages.Link), api.LagLink, "it carried 2.7 MiB/s; the hosts' current writes need 2.0 MiB/s after packaging"},
 		"own limit":      {with(busy(stages.Link), func(f *Facts) { f.Limit = &api.Limit{InForce: "512kbit"} }), api.LagLink, "its own bandwidth limit of 512kbit"},
-		"shared limit": {with(busy(stages.Link), func(f *Facts) { f.Limit, f.SharedLimit = &api.Limit{InForce: "1Mbit"}, true }), api.LagLink,
+		"shared limit": {with(busy(stages.Link), func(f *Facts) { f.Limit = &api.Limit{InForce: "1Mbit", Shared: true} }), api.LagLink,
 			"the gateway's bandwidth limit of 1Mbit"},
 		"provider's disk": {busy(stages.ProviderDisk), api.LagProviderDisk, "provider's disk"},
 		"quorum":          {busy(stages.Quorum), api.LagQuorum, "waiting for other nodes"},

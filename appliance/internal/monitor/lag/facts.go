@@ -33,8 +33,7 @@ type Facts struct {
 	Trouble rpc.RetryReason // why calls are being retried
 	Queued  int64           // bytes that are queued for the link
 
-	Limit       *api.Limit // the bandwidth limit, if it has recently delayed the group's traffic
-	SharedLimit bool       // that limit is the gateway's, which all groups without their own share
+	Limit *api.Limit // the bandwidth limit, if it has recently delayed the group's traffic
 
 	Nodes, Reachable int // total and reachable provider nodes; both 0: unknown
 

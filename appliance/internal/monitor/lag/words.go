@@ -104,13 +104,15 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 // limited describes a group that its bandwidth limit holds back.
 func (f *Facts) limited() (reason, action string) {
 	reason = "it is held back by its own bandwidth limit of " + f.Limit.InForce
-	if f.SharedLimit {
+	action = api.Step("to raise or remove the limit for this group", "weir group limit unlimited "+shell.Word(f.Group))
+	if f.Limit.Shared {
+		action = api.Step("to raise or remove the gateway's limit", "weir group limit unlimited --all")
 		reason = "it is held back by the gateway's bandwidth limit of " + f.Limit.InForce + ", which it shares with the other groups"
 	}
 	if !f.Limit.Until.IsZero() {
 		reason += ", until " + api.TimeText(f.Limit.Until)
 	}
-	return reason + f.rates(), api.Step("to raise or remove the limit for this group", "weir group limit unlimited "+shell.Word(f.Group))
+	return reason + f.rates(), action
 }
 
 func (f *Facts) describeSpace() (reason, action string) {

@@ -55,7 +55,7 @@ func (f *daemonFlags) gateway(c *cobra.Command) {
 	p.Var(&f.flags.LogBudget, "log-budget", "size of the write logs of all groups together")
 	p.Var(&f.flags.Replication, "replication", "replicate to the provider: on or off")
 	p.Var(&f.flags.Writes, "writes", "when writes are acknowledged: stable (once on stable storage) or cached (faster); weir volume writes overrides it")
-	p.StringVar(&f.flags.Limit, "limit", "", "bandwidth limit as a `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit overrides it")
+	p.StringVar(&f.flags.Limit, "limit", "", "bandwidth limit as a `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit --all overrides it")
 	p.StringVar(&f.flags.LimitZone, "limit-zone", "", "time `ZONE` of the schedule, such as Europe/Vienna (default: the local zone)")
 	f.packaging(c)
 	f.frontends(c)

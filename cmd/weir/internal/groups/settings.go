@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -156,39 +157,74 @@ func formerVolumes(ctx context.Context, d *client.Client, group string) (out []f
 	return out
 }
 
-// groupLimit shows or sets the bandwidth limit.
+// groupLimit shows or sets the bandwidth limit of a group, or of the whole gateway.
 func groupLimit(r *cli.Remote) *cobra.Command {
 	var zone string
+	var all bool
+
+	// change returns what the command line makes of the present limit, or nil if it only asks.
+	change := func(c *cobra.Command, args []string, present *api.Limit) *api.LimitChange {
+		if len(args) == 0 && !c.Flags().Changed("zone") {
+			return nil
+		}
+
+		limit := present.Setting()
+		if len(args) > 0 {
+			limit.Schedule = args[0]
+		}
+		if c.Flags().Changed("zone") {
+			limit.Zone = zone
+		}
+		return &limit
+	}
+
+	ofGroup := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+		named := args[min(1, len(args)):]
+		g, err := readGroup(c, d, named)
+		if limit := change(c, args, g.Limit); err == nil && limit != nil {
+			return changeGroup(c, d, named, api.GroupChange{Limit: limit})
+		}
+		return g, err
+	}, func(p *output.Printer, g api.Group) { showLimit(p, "group "+p.Group(g.Name), g.Limit) })
+
+	ofGateway := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Link, error) {
+		st, err := d.Status(c.Context())
+		if err != nil {
+			return api.Link{}, err
+		}
+		if limit := change(c, args, st.Limit()); limit != nil {
+			return client.Do(c.Context(), d, calls.SetLimit, calls.With[api.LimitChange]{Body: *limit})
+		}
+		return *cmp.Or(st.Link, new(api.Link)), nil
+	}, func(p *output.Printer, l api.Link) { showLimit(p, "the gateway", l.Limit) })
+
 	c := &cobra.Command{
 		Use:   "limit [SCHEDULE] [GROUP]",
-		Short: "Show or set a group's bandwidth limit, which can follow a schedule",
+		Short: "Show or set the bandwidth limit of a group, or with --all of the whole gateway",
 		Args:  cobra.MaximumNArgs(2),
 		Long: "A schedule is a list of rules, separated by semicolons. Each rule has an optional time of day, optional days, and a\n" +
 			"rate. The first matching rule applies. If none matches, there is no limit.\n\n" +
-			"  weir group limit \"08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit\" --zone Europe/Vienna\n\n" +
-			"The limit applies immediately, and survives a restart. The schedule \"default\" returns to the daemon's configuration.\n" +
-			"Bytes are counted as they are sent to the provider, before TLS. To show the limit, give no schedule: weir group limit\n" +
-			"--group shop.",
-		Example:     "  weir group limit \"08:00-18:00 mon-fri 20Mbit; else unlimited\" shop",
+			"  weir group limit --all \"08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit\" --zone Europe/Vienna\n\n" +
+			"With --all, the limit is shared by restores, failbacks and all groups that have no limit of their own. It applies to\n" +
+			"each direction separately, and not to a node on the same computer.\n\n" +
+			"A limit applies immediately, and survives a restart. The schedule \"default\" returns to the daemon's configuration,\n" +
+			"and a group to the gateway's limit. To show a limit, give no schedule: weir group limit --group shop.",
+		Example: "  weir group limit --all \"08:00-18:00 mon-fri 20Mbit; else unlimited\"\n" +
+			"  weir group limit 5Mbit shop",
 		Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
-		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
-			g, err := readGroup(c, d, args[min(1, len(args)):])
-			if err != nil || (len(args) == 0 && !c.Flags().Changed("zone")) {
-				return g, err
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case !all:
+				return ofGroup(c, args)
+			case len(args) > 1 || c.Flags().Changed("group"):
+				return fmt.Errorf("%w: give a group or --all, not both", exit.ErrUsage)
 			}
-
-			limit := g.Limit.Setting()
-			if len(args) > 0 {
-				limit.Schedule = args[0]
-			}
-			if c.Flags().Changed("zone") {
-				limit.Zone = zone
-			}
-			return changeGroup(c, d, args[min(1, len(args)):], api.GroupChange{Limit: &limit})
-		}, showLimit),
+			return ofGateway(c, args)
+		},
 	}
 
 	c.Flags().StringVar(&zone, "zone", "", "time zone, such as Europe/Vienna; \"\" for the gateway's (default: unchanged)")
+	c.Flags().BoolVar(&all, "all", false, "the limit of the whole gateway, for all groups together")
 	return c
 }
 
@@ -201,13 +237,13 @@ func readGroup(c *cobra.Command, d *client.Client, args []string) (api.Group, er
 	return client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
 }
 
-func showLimit(p *output.Printer, g api.Group) {
-	if g.Limit == nil {
-		p.Line("group %s: no bandwidth limit", p.Group(g.Name))
+func showLimit(p *output.Printer, owner string, l *api.Limit) {
+	if l == nil {
+		p.Line("%s: no bandwidth limit", owner)
 		return
 	}
-	p.Line("group %s: %s", p.Group(g.Name), render.LimitText(g.Limit))
-	p.Line("  schedule: %s", g.Limit.Schedule)
+	p.Line("%s: %s", owner, render.LimitText(l))
+	p.Line("  schedule: %s", l.Schedule)
 }
 
 func groupMode(r *cli.Remote) *cobra.Command {

@@ -322,6 +322,9 @@ func QuotaText(q api.Quota) string {
 // LimitText describes the current bandwidth limit, when it ends, and the schedule's time zone.
 func LimitText(l *api.Limit) string {
 	text := "bandwidth limit " + l.InForce
+	if l.Shared {
+		text = "shares the gateway's " + text
+	}
 	if l.Until.IsZero() {
 		return text
 	}

@@ -1,0 +1,98 @@
+package system
+
+import (
+	"crypto/rand"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+var officeLine = harness.LineShape{Mbit: 50, RoundTrip: 20 * time.Millisecond, Queue: 100 * time.Millisecond}
+
+// keepsToLimit limits a gateway, and starts a transfer that would need minutes. Once the transfer
+// is under way, commands must work, and the line must have carried no more than the limit allows.
+// The transfer then finishes without the limit.
+func (r *lineRig) keepsToLimit(gateway *harness.Daemon, carried *atomic.Int64, transfer ...string) {
+	r.t.Helper()
+	const bytesPerSecond, allowance = 1e6 / 8, 384 << 10
+	began, before := time.Now(), carried.Load()
+	weir(r.t, r.ctx, gateway, "group", "limit", "--all", "1Mbit")
+
+	done := make(chan error, 1)
+	go func() {
+		_, err := harness.Run(r.ctx, append(append([]string{weirBinary}, transfer...), "--data", gateway.Data)...)
+		done <- err
+	}()
+	testenv.Until(r.t, "the transfer is under way", func() bool { return len(done) > 0 || carried.Load()-before > 2*allowance })
+
+	weir(r.t, r.ctx, gateway, "cluster", "status")
+	status, err := gateway.Client.Status(r.ctx)
+	r.must(err)
+	if status.Outage != nil || status.Limit().InForce != "1Mbit" {
+		r.t.Errorf("%s: the status has the outage %+v and the limit %+v", transfer, status.Outage, status.Limit())
+	}
+
+	bytes := carried.Load() - before
+	allowed := int64(1.15*bytesPerSecond*time.Since(began).Seconds()) + allowance
+	if bytes > allowed || len(done) > 0 {
+		r.t.Errorf("%s: the line has carried %d bytes, and the limit allows %d; ended: %v", transfer, bytes, allowed, len(done) > 0)
+	}
+
+	weir(r.t, r.ctx, gateway, "group", "limit", "--all", "unlimited")
+	r.must(<-done)
+}
+
+// One command limits what a running gateway sends, what it reads of a point, and its restores.
+//
+//weir:extra
+func TestGatewayLimitCoversBothDirections(t *testing.T) {
+	r := newLineRig(t, officeLine, 1)
+	if r == nil {
+		return
+	}
+
+	weir(t, r.ctx, r.gateway, "group", "limit", "--all", "1Mbit")
+	r.write(24 << 20)
+	r.keepsToLimit(r.gateway, &r.line.Out.Bytes, "wait", "v0")
+
+	node := filepath.Join(r.sites.dir, "p1")
+	token := run(t, r.ctx, weirBinary, "cluster", "token", "--role", "gateway", "--data", node)
+	token = strings.Fields(token[strings.Index(token, "weir-join-"):])[0]
+	second := start(t, r.ctx, r.sites.spec("gw2", []string{"gateway", "--name", "gw2", "--token", token,
+		"--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off"}))
+	run(t, r.ctx, weirBinary, "group", "grant", "gw/v0", "--to", "gw2", "--data", node)
+	r.keepsToLimit(second, &r.line.Back.Bytes, "group", "restore", "main", "--from", "gw/v0")
+
+	// An export fetches only the blocks that the volume no longer has.
+	weir(t, r.ctx, second, "snapshot", "create", "v0@copy")
+	r.gateway = second
+	r.write(24 << 20)
+	weir(t, r.ctx, second, "wait", "v0")
+	r.keepsToLimit(second, &r.line.Back.Bytes, "snapshot", "export", "v0@copy", filepath.Join(t.TempDir(), "copy.raw"))
+}
+
+// The gateway's limit does not apply to a node on the same computer.
+func TestGatewayLimitSparesItsOwnNode(t *testing.T) {
+	ctx, began := testContext(t, 4*time.Minute), time.Now()
+	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--limit", "512kbit"))
+	const size = 24 << 20 // needs more than the test's four minutes at the limit
+	content := make([]byte, 1<<20)
+	host := dialNBD(t, d, "v")
+	for off := int64(0); off < size; off += 1 << 20 {
+		_, _ = rand.Read(content) // never fails
+		if err := host.WriteAt(content, off, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	weir(t, ctx, d, "wait", "v")
+	s, err := d.Client.Status(ctx)
+	if allowed := uint64(time.Since(began).Seconds() * 512e3 / 8); err != nil || s.Groups[0].Wire.SentBytes <= allowed {
+		t.Errorf("%+v, %v; the limit allows %d bytes", s.Groups, err, allowed)
+	}
+}
