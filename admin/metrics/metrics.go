@@ -103,6 +103,7 @@ var allMetrics = []*metric{
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
 	journalOldestMetric, journalBytesMetric, journalShortenedMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,
+	linkRateMetric, linkRoundTripMetric, linkLossMetric,
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,
 	pairStateMetric, pairPrimaryMetric, pairTakeoverMetric, pairWitnessMetric, pairGenerationMetric, pairRoundTripMetric, pairResyncMetric,
@@ -141,6 +142,7 @@ func expose(e *exposition, st api.Status) {
 	out.store(st.Store)
 	out.space(st.Space)
 	out.outage(&st)
+	out.link(st.Link)
 	out.plans(&st)
 	out.pair(st.Pair)
 

@@ -76,6 +76,7 @@ func everything() api.Status {
 	}}
 
 	s.Pair = &api.Pair{State: api.PairPaired, Members: []api.PairMember{{Space: &api.Space{}}}}
+	s.Link = &api.Link{RoundTripSeconds: 0.04}
 	s.Alerts = []api.Alert{{Rule: "lag", Subject: "main", Level: "warning"}}
 	return s
 }

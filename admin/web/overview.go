@@ -59,6 +59,10 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 
 	parts = append(parts, dayParts(ctx, v)...)
+	if link := v.status.Link; link != nil && !link.Local { // also during an outage, because a new part reloads the page
+		parts = append(parts, part{"link", "link", link})
+	}
+
 	switch {
 	case len(v.status.Groups) == 0 && !incomplete:
 		parts = append(parts, part{"nogroups", "nogroups", v.status})

@@ -28,6 +28,7 @@ type Line struct {
 
 	link     fair.Link     // lets the connections for important data overtake the others
 	received atomic.Uint64 // bytes, for all Traffics
+	meter    lineMeter
 
 	mu struct {
 		sync.Mutex

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/metrics"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -94,5 +95,33 @@ func TestGatewayLimitSparesItsOwnNode(t *testing.T) {
 	s, err := d.Client.Status(ctx)
 	if allowed := uint64(time.Since(began).Seconds() * 512e3 / 8); err != nil || s.Groups[0].Wire.SentBytes <= allowed {
 		t.Errorf("%+v, %v; the limit allows %d bytes", s.Groups, err, allowed)
+	}
+}
+
+// The status and the metrics show the delay and the loss of the line, and its rate.
+//
+//weir:extra
+func TestStatusShowsTheLink(t *testing.T) {
+	shape := harness.LineShape{Mbit: 2, RoundTrip: 80 * time.Millisecond, Queue: 200 * time.Millisecond, Loss: 0.03}
+	r := newLineRig(t, shape, 1)
+	if r == nil {
+		return
+	}
+
+	r.write(32 << 20)
+	r.awaitBytes(1 << 20)
+	status, err := r.gateway.Client.Status(r.ctx)
+	r.must(err)
+	link := status.Link
+	plausibleRate := link.SentRate > link.ReceivedRate && link.SentRate < 1.5*shape.Mbit*1e6/8
+	if link.Local || link.RoundTripSeconds < shape.RoundTrip.Seconds() || link.Loss < shape.Loss/4 || !plausibleRate {
+		t.Errorf("%+v on the line %+v", link, shape)
+	}
+
+	if out := weir(t, r.ctx, r.gateway, "status"); !strings.Contains(out, "round trip") {
+		t.Errorf("the status lacks the link:\n%s", out)
+	}
+	if text := string(metrics.Text(status)); !strings.Contains(text, "weir_link_loss_ratio 0.") {
+		t.Errorf("the metrics lack the loss:\n%s", text)
 	}
 }

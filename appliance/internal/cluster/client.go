@@ -109,6 +109,7 @@ func (c *Client) watch(ctx context.Context) {
 
 	for {
 		c.poll(ctx)
+		c.Line.Measure()
 		c.notifyObservers()
 		addresses := c.Conn.AddressBook()
 		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // the nodes do not publish an address book

@@ -25,7 +25,15 @@ func (g *Shared) loadLimit() error {
 
 // Link describes the gateway's link. It may be called before Open.
 func (g *Shared) Link() api.Link {
-	return api.Link{Limit: g.limit.Describe()}
+	figures := g.Cluster.Line.Figures()
+	return api.Link{
+		Limit:            g.limit.Describe(),
+		Local:            figures.Local,
+		RoundTripSeconds: figures.RoundTrip.Seconds(),
+		Loss:             figures.Loss,
+		SentRate:         figures.Sent,
+		ReceivedRate:     figures.Received,
+	}
 }
 
 // ChangeLimit durably changes the gateway's bandwidth limit. It also works during a restore for

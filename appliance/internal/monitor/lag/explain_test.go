@@ -120,3 +120,18 @@ func TestFigures(t *testing.T) {
 		t.Errorf("catches up in %v s, want 600 MiB / 6 MiB/s; objective met: %v", got.CatchUp, got.ObjectiveMet)
 	}
 }
+
+func TestOnlyAFullLinkShouldBeFaster(t *testing.T) {
+	for use, reason := range map[rpc.LineUse]string{
+		rpc.LineIdle:  "not full at present, and a round trip takes 100ms",
+		rpc.LineLossy: "loses 1.0 % of the packets",
+		rpc.LineFull:  "sending took",
+	} {
+		f := behind(map[stages.Stage]float64{stages.Link: 30})
+		f.Line = rpc.LineFigures{Use: use, RoundTrip: 100 * time.Millisecond, Loss: 0.01}
+		got := Explain(f)
+		if !strings.Contains(got.Reason, reason) || strings.Contains(got.Action, "faster link") != (use == rpc.LineFull) {
+			t.Errorf("use %d: %s\ndo: %s", use, got.Reason, got.Action)
+		}
+	}
+}

@@ -32,6 +32,7 @@ type Facts struct {
 	Stages  stages.Reading
 	Trouble rpc.RetryReason // why calls are being retried
 	Queued  int64           // bytes that are queued for the link
+	Line    rpc.LineFigures // of all groups together
 
 	Limit *api.Limit // the bandwidth limit, if it has recently delayed the group's traffic
 

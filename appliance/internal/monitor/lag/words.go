@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -97,8 +98,21 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 		reason += fmt.Sprintf("; the hosts' current writes need %s/s after packaging", size(f.Dirtying*float64(f.Stages.Recent.PackBytes)/float64(host)))
 	}
 
-	return reason + f.rates(), api.Steps(api.Step("to send fewer bytes", "weir volume sensitivity VOLUME thorough"),
-		api.Step("to estimate the effect of a faster link", "weir plan"))
+	// Time spent on the link does not show that the link is full.
+	fewerBytes := api.Step("to send fewer bytes", "weir volume sensitivity VOLUME thorough")
+	switch f.Line.Use {
+	case rpc.LineIdle:
+		reason += fmt.Sprintf("; the link is not full at present, and a round trip takes %v", f.Line.RoundTrip.Round(time.Millisecond))
+		action = api.Step("more bandwidth would not help now; if the lag does not shrink, look for a long round trip or lost packets in the line \"link\" of",
+			"weir status")
+	case rpc.LineLossy:
+		reason += fmt.Sprintf("; the link loses %.1f %% of the packets although it is not congested", 100*f.Line.Loss)
+		action = api.Steps(api.Step("find out where the packets are lost; Weir copes with the loss only if the kernel has BBR, which this loads",
+			"modprobe tcp_bbr"), fewerBytes)
+	default:
+		action = api.Steps(fewerBytes, api.Step("to estimate the effect of a faster link", "weir plan"))
+	}
+	return reason + f.rates(), action
 }
 
 // limited describes a group that its bandwidth limit holds back.

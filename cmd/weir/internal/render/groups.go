@@ -331,6 +331,14 @@ func LimitText(l *api.Limit) string {
 	return fmt.Sprintf("%s until %s (the schedule's time zone is %s)", text, output.Time(l.Until), l.Zone)
 }
 
+// LinkText describes what a gateway's link does, and its limit.
+func LinkText(l api.Link) string {
+	if l.Limit == nil {
+		return l.Text()
+	}
+	return l.Text() + "; " + LimitText(l.Limit)
+}
+
 // showRetained prints how far back a group's recovery points reach.
 func showRetained(p *output.Printer, k *api.Kept) {
 	if k == nil || k.Oldest.IsZero() {

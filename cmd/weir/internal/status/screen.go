@@ -117,6 +117,11 @@ func statusSections(s api.Status, width int) []section {
 			moreCommand: "weir alert list",
 		},
 		{lines: renderLines(func(p *output.Printer) { showSpace(p, s.Space) }), moreCommand: "weir doctor"},
+		{lines: renderLines(func(p *output.Printer) {
+			if s.Link.Notable() {
+				p.Line("link: %s", render.LinkText(*s.Link))
+			}
+		}), moreCommand: "weir status"},
 		groupSection(s),
 		{
 			lines: renderLines(func(p *output.Printer) {

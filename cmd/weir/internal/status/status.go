@@ -128,6 +128,10 @@ func showStatus(p *output.Printer, s api.Status) {
 		p.Row("  pair", s.Pair.Role+"; "+s.Pair.Summary())
 	}
 
+	if s.Link.Notable() {
+		p.Row("  link", render.LinkText(*s.Link))
+	}
+
 	showStore(p, s.Store)
 	showSpace(p, s.Space)
 	for _, l := range versionSection(s).lines {
