@@ -56,6 +56,7 @@ type firstSync struct {
 	rate    float64                 // recent send rate in bytes per second; 0 until it is measured
 
 	estimate syncEstimate
+	sending  []pieceTransfer // of the latest one or two epochs, oldest first; replaced, never modified
 }
 
 // storedMap is a map of unsent ranges that has a file.

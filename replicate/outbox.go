@@ -18,10 +18,11 @@ type outbox struct {
 	ctx      context.Context
 	puts     *errgroup.Group
 	send     func(ctx context.Context, p pack.Pack, on DedupChallenge) error
-	dedup    *epochDedup // nil: no deduplication
-	held     []pack.Pack // the pack that is held back, at most one
-	begun    bool        // an upload has started
-	resuming bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
+	stored   func(pack.ID) // is called for each pack that the provider has; may be nil
+	dedup    *epochDedup   // nil: no deduplication
+	held     []pack.Pack   // the pack that is held back, at most one
+	begun    bool          // an upload has started
+	resuming bool          // an earlier session may have uploaded packs of this epoch, so check before sending each
 
 	share        *share
 	deduplicated atomic.Int64 // bytes of blocks that were sent only as references
@@ -90,7 +91,11 @@ func (o *outbox) put(p pack.Pack) error {
 		o.begun = true
 		o.puts.Go(func() error {
 			defer end()
-			return o.send(o.ctx, k, on)
+			err := o.send(o.ctx, k, on)
+			if err == nil && o.stored != nil {
+				o.stored(k.ID)
+			}
+			return err
 		})
 	}
 

@@ -32,6 +32,7 @@ type share struct {
 	waiting   func() bool
 	linkBytes func() int64 // nil: not known
 	stages    *stages.Meter
+	transit   transit
 }
 
 var _ codec.WorkerPool = (*share)(nil)
@@ -48,6 +49,7 @@ func newShare(opt Options, m *stages.Meter) *share {
 		waiting:   opt.Waiting,
 		linkBytes: opt.Carried,
 		stages:    m,
+		transit:   transit{carried: opt.Carried, meter: m},
 	}
 
 	if s.limited == nil {

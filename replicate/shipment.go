@@ -178,7 +178,12 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
 
+	sending := s.share.transit.begin(h.epoch.End(), dataBytes(volumes), h == s.ahead)
+	k.out.stored = sending.packStored
+	group.TrackTransfer(h.epoch, sending.progress)
+
 	put := func(made pack.Pack) error {
+		sending.packMade(made, p.encoder.Progress())
 		s.stages.PackFinished(int64(made.Size), p.encoder.Progress())
 		return k.out.put(made)
 	}
@@ -269,7 +274,7 @@ func (s *Shipper) committed(number uint64) error {
 		end = s.stages.EndEarlier
 	}
 
-	measured := end(hostBytes(h.epoch), h.commit.PackBytes())
+	measured := end(hostBytes(h.epoch), h.commit.PackBytes()-h.deduplicated)
 	s.pacer.committed(h.effort, measured)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)

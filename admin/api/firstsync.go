@@ -1,6 +1,6 @@
 package api
 
-// FirstSync is the progress of a volume's initial replication.
+// FirstSync is the progress of the initial replication of a volume or a machine.
 type FirstSync struct {
 	TotalBytes     int64   `json:"total_bytes" doc:"content of the image when it was adopted, holes left out"`
 	LeftBytes      int64   `json:"left_bytes"`

@@ -61,11 +61,12 @@ type Protection struct {
 	Compared     time.Time       `json:"compared,omitzero" doc:"every block was compared with the machine at this time or later; absent if some never were"`
 	Suspect      []SuspectPoints `json:"suspect,omitempty" doc:"recovery points that may differ from the machine, oldest first"`
 
-	Disks    []ProtectedDisk    `json:"disks"`
-	Round    *RoundProgress     `json:"round,omitempty" doc:"the open round"`
-	Last     *SealedRound       `json:"last_round,omitempty" doc:"the newest sealed round"`
-	Warnings []string           `json:"warnings,omitempty"`
-	Standby  *ProtectionStandby `json:"standby,omitempty"`
+	Disks     []ProtectedDisk    `json:"disks"`
+	Round     *RoundProgress     `json:"round,omitempty" doc:"the open round"`
+	FirstCopy *FirstSync         `json:"first_copy,omitempty" doc:"how much of the first copy has reached the provider; its total is an estimate until the disks are read"`
+	Last      *SealedRound       `json:"last_round,omitempty" doc:"the newest sealed round"`
+	Warnings  []string           `json:"warnings,omitempty"`
+	Standby   *ProtectionStandby `json:"standby,omitempty"`
 
 	CopyWarnings []string `json:"copy_warnings,omitempty" doc:"the warnings of the machine's definition; they raise no alert"`
 

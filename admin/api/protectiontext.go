@@ -23,23 +23,26 @@ func (p Protection) StateText() string {
 	switch r := p.Round; {
 	case (p.State == ProtectionActive || p.State == ProtectionShutOff) && p.Overdue:
 		return "behind"
+	case p.FirstCopy != nil:
+		f := p.FirstCopy
+		return fmt.Sprintf("%s, %d %%", text, 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1)) + leftText(f.SecondsLeft)
 	case r != nil && r.Total > 0 && (p.State == ProtectionFirstCopy || p.State == ProtectionComparing):
-		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1))) + r.leftText()
+		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1))) + leftText(r.Left)
 	}
 	return text
 }
 
 // leftText returns the time left as the end of a list, or "" if it is unknown.
-func (r RoundProgress) leftText() string {
+func leftText(seconds float64) string {
 	switch {
-	case r.Left <= 0:
+	case seconds <= 0:
 		return ""
-	case r.Left < 90:
+	case seconds < 90:
 		return ", about a minute left"
-	case r.Left < 90*60:
-		return fmt.Sprintf(", about %.0f minutes left", r.Left/60)
+	case seconds < 90*60:
+		return fmt.Sprintf(", about %.0f minutes left", seconds/60)
 	}
-	return fmt.Sprintf(", about %.1f hours left", r.Left/3600)
+	return fmt.Sprintf(", about %.1f hours left", seconds/3600)
 }
 
 // PointText returns the age of the newest recovery point in words.

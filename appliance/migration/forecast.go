@@ -108,7 +108,7 @@ func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
 // firstSyncs returns the total and remaining bytes of all running first syncs.
 func (f *forecast) firstSyncs() (total, left int64) {
 	for _, v := range f.g.Path.Volumes() {
-		if s, going := v.FirstSync(); going {
+		if s, going := v.FirstSyncProgress(); going {
 			total, left = total+s.Total, left+s.Left
 		}
 	}
@@ -121,7 +121,7 @@ func (f *forecast) sendingTime(now time.Time) migrate.Span {
 	metered := f.sending.Remaining(now)
 	var seconds float64
 	for _, v := range f.g.Path.Volumes() {
-		s, going := v.FirstSync()
+		s, going := v.FirstSyncProgress()
 		if going && s.SecondsLeft == 0 { // it waits for its turn, or has sent no data yet
 			return metered
 		}

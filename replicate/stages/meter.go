@@ -37,7 +37,7 @@ type Epoch struct {
 	Times     Times
 	CPU       time.Duration // CPU time of packaging
 	HostBytes int64         // bytes that hosts wrote
-	PackBytes int64         // bytes of packs sent
+	PackBytes int64         // bytes of packs sent, without the deduplicated blocks
 }
 
 // linkBytesMin is the size below which an epoch's time on the link consists mostly of round trips.

@@ -2,12 +2,14 @@ package system
 
 import (
 	"crypto/rand"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/metrics"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -124,4 +126,46 @@ func TestStatusShowsTheLink(t *testing.T) {
 	if text := string(metrics.Text(status)); !strings.Contains(text, "weir_link_loss_ratio 0.") {
 		t.Errorf("the metrics lack the loss:\n%s", text)
 	}
+}
+
+// awaitProgress waits until a first copy of size random bytes has crossed the line to each of
+// several marks. The reported progress must then be near the line's count, and have a time left.
+func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSync) {
+	r.t.Helper()
+	for _, mark := range []int64{1 << 20, 2 << 20} {
+		r.awaitBytes(before + mark - r.line.Out.Bytes.Load())
+		least := (r.line.Out.Bytes.Load()-before)*8/10 - 512<<10
+		f := progress()
+		most := (r.line.Out.Bytes.Load() - before) * 13 / 10
+		if f == nil || f.TotalBytes != size {
+			r.t.Fatalf("the first copy of %d bytes is described as %+v", size, f)
+		}
+		if sent := size - f.LeftBytes; sent < least || sent > most || f.SecondsLeft == 0 {
+			r.t.Errorf("%+v: %d bytes are said to be sent, want %d to %d and a time left", f, sent, least, most)
+		}
+	}
+}
+
+var thinLine = harness.LineShape{Mbit: 2, RoundTrip: 20 * time.Millisecond, Queue: 200 * time.Millisecond}
+
+// The progress of a volume's first sync follows the line long before the first commit.
+//
+//weir:extra
+func TestFirstSyncCountsWhatHasCrossed(t *testing.T) {
+	r := newLineRig(t, thinLine, 1)
+	if r == nil {
+		return
+	}
+
+	image, content := filepath.Join(t.TempDir(), "old.raw"), make([]byte, 48<<20)
+	_, _ = r.random.Read(content) // never fails
+	r.must(os.WriteFile(image, content, 0o600))
+
+	before := r.line.Out.Bytes.Load()
+	weir(t, r.ctx, r.gateway, "volume", "create", "old", "--adopt", image, "--group", "v0")
+	r.awaitProgress(before, int64(len(content)), func() *api.FirstSync {
+		v, err := r.gateway.Client.Volume(r.ctx, "old")
+		r.must(err)
+		return v.FirstSync
+	})
 }

@@ -41,3 +41,11 @@ func laggingPosition(disks []api.Disk, point ident.Point) (n uint64) {
 	}
 	return n
 }
+
+// Crossed is replicate.Shipper.Crossed, and returns zeroes if replication is off.
+func (g *Group) Crossed() (bytes int64, perSecond float64) {
+	if g.Shipper == nil {
+		return 0, 0
+	}
+	return g.Shipper.Crossed()
+}

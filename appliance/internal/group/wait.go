@@ -246,7 +246,7 @@ const firstSyncPoll = 100 * time.Millisecond // between two checks of its progre
 
 // describeFirstSync returns the progress of a volume's first sync, or nil if it is complete.
 func describeFirstSync(v *intercept.Volume) *api.FirstSync {
-	f, going := v.FirstSync()
+	f, going := v.FirstSyncProgress()
 	if !going {
 		return nil
 	}
@@ -265,7 +265,7 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 			return p, err
 		}
 
-		f, going := v.FirstSync()
+		f, going := v.FirstSyncProgress()
 		if !going && !g.inFirstCopy() {
 			return g.Path.Ledger().Committed, nil
 		}
@@ -290,7 +290,7 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 // the provider lacks part of it.
 func (g *Group) CheckFirstSync(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
-		if f, going := v.FirstSync(); going {
+		if f, going := v.FirstSyncProgress(); going {
 			return api.Advise(fmt.Errorf("%w: the first sync of volume %s is at %d %%, so the provider does not have all of it", api.ErrConflict, v.Name(),
 				100*(f.Total-f.Left)/max(f.Total, 1)), "weir wait %s returns when it is complete", shell.Word(v.Name()))
 		}

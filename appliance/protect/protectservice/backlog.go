@@ -124,8 +124,16 @@ func (b *backlog) stageUntil(ctx context.Context, done func(committed ident.Seq)
 
 // unsentBytes returns the size of the data that a gateway without a local copy holds because it is
 // not committed.
-func (m *machine) unsentBytes() (n int64) {
-	if m.path.LocalCopy() != intercept.HashesOnly || m.path.LastSeq() == m.path.Ledger().Committed.End {
+func (m *machine) unsentBytes() int64 {
+	if m.path.LocalCopy() != intercept.HashesOnly {
+		return 0
+	}
+	return m.uncommittedBytes()
+}
+
+// uncommittedBytes returns the size of the data that the newest committed point lacks.
+func (m *machine) uncommittedBytes() (n int64) {
+	if m.path.LastSeq() == m.path.Ledger().Committed.End {
 		return 0
 	}
 

@@ -69,6 +69,8 @@ type machine struct {
 
 	copyWarnings []string // of the latest definition
 
+	firstCopy copyCount
+
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu
 }
 

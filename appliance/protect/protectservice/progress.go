@@ -1,9 +1,12 @@
 package protectservice
 
 import (
+	"cmp"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // estimateAfter is how long a round must have run before its rate says anything.
@@ -22,4 +25,66 @@ func secondsLeft(report api.ProtectorReport, elapsed time.Duration) float64 {
 // writes too much for a round to be sealed keeps reading, but says that it is waiting.
 func advanced(before, now api.ProtectorReport) bool {
 	return now.Round == before.Round && now.Waiting == "" && (now.Done > before.Done || now.Queued > before.Queued)
+}
+
+// recountAfter is how long a copyCount stays in use while the round continues. Counting lists the
+// extents of all disks.
+const recountAfter = time.Second
+
+// copyCount is the latest count of the data of a first copy.
+type copyCount struct {
+	sync.Mutex
+	at             time.Time
+	end, committed ident.Seq // the last write and the last commit at that time
+
+	received    int64   // bytes that have arrived at the gateway
+	uncommitted int64   // the part of received that no commit contains
+	read        float64 // the fraction of the disks from which received comes
+}
+
+// describeFirstCopy returns how much of the first copy has reached the provider, or nil if its size
+// is not known yet. The gateway may read the machine much faster than the link carries the data. p
+// has the machine's rounds.
+func (m *machine) describeFirstCopy(p *api.Protection) *api.FirstSync {
+	received, read, readingLeft := int64(0), 1.0, 0.0
+	switch open := p.Round; {
+	case p.Last != nil:
+		received = p.Last.Written
+	case open != nil && open.Done > 0 && open.Total > 0:
+		received, readingLeft = open.Written, open.Left
+		read = min(float64(open.Done)/float64(open.Total), 1)
+	default:
+		return nil
+	}
+
+	count := &m.firstCopy
+	count.Lock()
+	defer count.Unlock()
+
+	end, committed := m.path.LastSeq(), m.path.Ledger().Committed.End
+	outdated := (end != count.end || read != count.read) && time.Since(count.at) >= recountAfter
+	if outdated || committed != count.committed {
+		count.at, count.end, count.committed = time.Now(), end, committed
+		count.uncommitted = m.uncommittedBytes()
+		count.read = read
+
+		// A round that was resumed, or a later one, has written only a part of the copy.
+		count.received = max(count.received, received, count.uncommitted)
+	}
+	if count.received == 0 {
+		return nil
+	}
+
+	// The rest of the disks is assumed to hold as much data as the part that was read.
+	crossed, rate := m.sys.Crossed()
+	out := &api.FirstSync{
+		TotalBytes:     int64(float64(count.received) / count.read),
+		BytesPerSecond: cmp.Or(rate, m.path.Pending().Draining),
+		SecondsLeft:    readingLeft,
+	}
+	out.LeftBytes = out.TotalBytes - count.received + max(count.uncommitted-crossed, 0)
+	if out.BytesPerSecond > 0 {
+		out.SecondsLeft = max(readingLeft, float64(out.LeftBytes)/out.BytesPerSecond)
+	}
+	return out
 }

@@ -58,6 +58,7 @@ func TestLongRounds(t *testing.T) {
 			time.AfterFunc(155*time.Second, func() {
 				p := r.describe()
 				p.State = "comparing"
+				p.FirstCopy = nil
 				state <- p.StateText()
 			})
 			r.must(verify(r, 50*time.Second))

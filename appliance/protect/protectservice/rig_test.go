@@ -34,6 +34,7 @@ type fakeSystem struct {
 	added     atomic.Int64 // standby disks
 	used      atomic.Int64 // bytes of 300 MiB
 	committed sync.Map     // the content of each volume at the provider, by name
+	crossed   atomic.Int64
 }
 
 func (s *fakeSystem) result(method string) error {
@@ -58,6 +59,7 @@ func (s *fakeSystem) CheckFirstSync(...*intercept.Volume) error { return s.resul
 func (s *fakeSystem) HasDiverged() bool                         { return s.Promoted() }
 func (s *fakeSystem) Promoted() bool                            { return s.result("Promoted") != nil }
 func (s *fakeSystem) RemainingHead() *replicate.Head            { return nil }
+func (s *fakeSystem) Crossed() (int64, float64)                 { return s.crossed.Load(), 100 }
 func (s *fakeSystem) HeadSealed() time.Time                     { return time.Time{} }
 func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, true }
 func (s *fakeSystem) BeginChange() func()                       { return func() {} }

@@ -100,6 +100,9 @@ func (m *machine) newestPoint() (ident.Point, time.Time) {
 func (m *machine) describe() api.Protection {
 	out := m.describeSource()
 	m.describeDisks(&out)
+	if out.State == api.ProtectionFirstCopy {
+		out.FirstCopy = m.describeFirstCopy(&out)
+	}
 	return out
 }
 

@@ -76,6 +76,7 @@ type provider interface {
 	// HeadSealed returns the time of the newest committed point, or zero if it is unknown.
 	HeadSealed() time.Time
 	RemainingHead() *replicate.Head
+	Crossed() (bytes int64, perSecond float64)
 	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
 	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network

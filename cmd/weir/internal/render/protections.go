@@ -42,6 +42,9 @@ func Protection(p *output.Printer, m api.Protection) {
 		p.Row("newest point", m.PointText())
 	}
 
+	if m.FirstCopy != nil {
+		p.Line("first copy\t%s", FirstSyncText(m.FirstCopy))
+	}
 	if r := m.Round; r != nil {
 		p.Line("open round\tsince %s: %s of %s read, %s sent", output.Time(r.Began), output.Size(r.Done), output.Size(r.Total), output.Size(r.Written))
 	}

@@ -56,7 +56,7 @@ func FirstSyncText(f *api.FirstSync) string {
 	if f.SecondsLeft == 0 {
 		return text + ", time left not known yet"
 	}
-	return fmt.Sprintf("%s at %s/s, about %s left", text, output.Size(int64(f.BytesPerSecond)), output.Lag(f.SecondsLeft))
+	return fmt.Sprintf("%s at %s/s, about %s left", text, output.Size(int64(f.BytesPerSecond)), api.Age(max(f.SecondsLeft, 1)))
 }
 
 // Chunks prints a table of replicated bytes by class and encoding.
