@@ -5,11 +5,12 @@ import "time"
 // Outage reports that no node of the provider cluster is reachable, with the last known state.
 // Standby disks and recovery points are unknown during an outage.
 type Outage struct {
-	LastSeen time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
-	Reason   string    `json:"reason,omitempty" doc:"why the latest attempt failed; absent during the first attempt"`
-	Slow     bool      `json:"slow,omitempty" doc:"replication still reaches a node, so the cluster is only slow"`
-	Nodes    []string  `json:"nodes,omitempty" doc:"the members when it was last seen"`
-	Points   uint64    `json:"points,omitempty" doc:"number of points of this gateway's group that the cluster had at that time"`
+	LastSeen     time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
+	Reason       string    `json:"reason,omitempty" doc:"why the latest attempt failed; absent during the first attempt"`
+	Slow         bool      `json:"slow,omitempty" doc:"replication still reaches a node, so the cluster is only slow"`
+	Incompatible bool      `json:"incompatible,omitempty" doc:"a node answers, but its release does not work with this one"`
+	Nodes        []string  `json:"nodes,omitempty" doc:"the members when it was last seen"`
+	Points       uint64    `json:"points,omitempty" doc:"number of points of this gateway's group that the cluster had at that time"`
 }
 
 // DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is
@@ -26,6 +27,14 @@ var LeaderUnreachableAction = Step("check the route and the firewall between thi
 
 // Unreached reports whether the cluster has been tried and is unreachable. o may be nil.
 func (o *Outage) Unreached() bool { return o != nil && o.Reason != "" && !o.Slow }
+
+// Action returns the advice for the outage. o may be nil.
+func (o *Outage) Action() string {
+	if o != nil && o.Incompatible {
+		return "upgrade the older daemon to the release that the message names; replication then resumes automatically"
+	}
+	return ReconnectAction
+}
 
 // Text says since when the cluster has been unreachable, and why.
 func (o *Outage) Text() string {

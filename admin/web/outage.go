@@ -32,5 +32,5 @@ func (v *visit) explainOutage(err error) error {
 }
 
 func outageError(o *api.Outage) error {
-	return api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.ReconnectAction)
+	return api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), "%s", o.Action())
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/release"
 )
 
 // linkQuiet is how long a saturated link may deliver nothing. It is longer than the keep-alive
@@ -40,6 +42,7 @@ func (c *Client) Outage() *api.Outage {
 	o := &api.Outage{LastSeen: c.mu.at}
 	if err := c.mu.err; err != nil {
 		o.Reason, o.Slow = rpc.Cause(err), rpc.IsTimeout(err) && time.Since(c.mu.shipping.at) < linkQuiet
+		o.Incompatible = errors.Is(err, release.ErrIncompatible)
 	}
 
 	for _, n := range c.mu.status.GetNodes() {
@@ -71,7 +74,7 @@ func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 
 // OutageHealth returns the health of a system whose cluster does not answer.
 func OutageHealth(o *api.Outage) api.Health {
-	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.ReconnectAction, Rule: api.RuleProviders}
+	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: o.Action(), Rule: api.RuleProviders}
 }
 
 // CheckReachable lets an operation with a long timeout fail early if the cluster is known to be

@@ -102,7 +102,7 @@ func (g *Group) CommitObstacleWithAdvice() string {
 	case obstacle == "":
 		return ""
 	case g.Cluster.Outage().Unreached():
-		return shell.Append(obstacle, api.ReconnectAction)
+		return shell.Append(obstacle, g.Cluster.Outage().Action())
 	}
 	return shell.Append(obstacle, api.Step("to see what to do, run", "weir status"))
 }

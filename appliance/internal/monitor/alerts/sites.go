@@ -37,7 +37,7 @@ func observeProviders(st *api.Status) (out []Observation) {
 		return out
 	}
 
-	g, cause, action := cut[0], st.Outage.Text(), api.ReconnectAction
+	g, cause, action := cut[0], st.Outage.Text(), st.Outage.Action()
 	if g.Replication == "stopped" { // the cluster does not accept the gateway's certificate
 		cause, action = g.Error, g.Health.Action
 	}
