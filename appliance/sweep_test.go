@@ -324,7 +324,7 @@ func (s *sweepSite) write(export string, off int64, n int) {
 // read compares an export with want over NBD, and returns the number of blocks that cannot be read.
 func (s *sweepSite) read(export string, want []byte) (unreadable int) {
 	s.t.Helper()
-	c, err := client.Dial(s.Addresses().NBD, export)
+	c, err := client.Dial(s.Addresses().NBD, printedExport(s.System, export))
 	if err != nil {
 		s.t.Log(err)
 		return len(want) / leaf.BlockSize

@@ -81,7 +81,12 @@ func buildIdle(s *sweepSite) {
 
 // logInIdly logs in to the volume v as an initiator that never writes.
 func (s *sweepSite) logInIdly() *initiator.Session {
-	session, err := initiator.Dial(s.t.Context(), s.Addresses().ISCSI, iscsi.IQN("v"), initiator.Options{Name: hostOne})
+	target := iscsi.IQN("v")
+	if g, v, err := s.groups.LookUp("v"); err == nil { // a start that accepts a loss makes the initiator stale
+		target = iscsi.WithGeneration(target, g.Shared.Access.Generation(v.ID().UUID, "v"))
+	}
+
+	session, err := initiator.Dial(s.t.Context(), s.Addresses().ISCSI, target, initiator.Options{Name: hostOne})
 	s.ok(nil, err)
 	return session
 }

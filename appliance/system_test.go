@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
@@ -58,9 +59,17 @@ func stop(t testing.TB, s *System) {
 	}
 }
 
+// printedExport returns the export of a volume in the printed steps, and any other name as it is.
+func printedExport(s *System, name string) string {
+	if g, v, err := s.groups.LookUp(name); err == nil && v.Name() == name {
+		return hostconfig.ExportOf(g.URIs(s.Addresses(), v).NBD)
+	}
+	return name
+}
+
 func dial(t testing.TB, s *System, export string) *client.Client {
 	t.Helper()
-	c, err := client.Dial(s.Addresses().NBD, export)
+	c, err := client.Dial(s.Addresses().NBD, printedExport(s, export))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +326,12 @@ func TestFrontendsOpenWithoutProvider(t *testing.T) {
 	s := start(t, api.RoleGateway, c)
 	defer stop(t, s)
 
+	// Only a volume that is still empty waits for the cluster's first answer.
 	p := bytes.Repeat([]byte{7}, 4096)
+	if err := s.main().Path.Volumes()[0].Handle().WriteAt(p, 8192, true); err != nil {
+		t.Fatal(err)
+	}
+
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
 

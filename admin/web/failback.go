@@ -142,14 +142,14 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		next.Cancelable = beforeSwitch || startFails
 		for _, gateway := range run.WaitsFor {
 			if link := v.gatewayLink(list, gateway); link.Here && next.Admin {
-				next.Review = v.reviewFailback(ctx, *run, "")
+				next.Review = v.reviewFailback(ctx, *run)
 			} else {
 				next.Awaited = append(next.Awaited, link)
 			}
 		}
 
 		next.Command = run.Command()
-		next.addHomeHosts(ctx, v, *run)
+		next.addHomeHosts(v, *run)
 	} else {
 		away := awayMachines(list, scope)
 		if v.namesGateway(scope) {
@@ -181,11 +181,10 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 }
 
 // addHomeHosts notes, at a home gateway, the hosts that still have its outdated volumes attached.
-// The failback cannot end before they have detached, or before an administrator has confirmed that.
-func (a *failbackActions) addHomeHosts(ctx context.Context, v *visit, run api.FailbackRun) {
+// The failback cannot end before they have detached.
+func (a *failbackActions) addHomeHosts(v *visit, run api.FailbackRun) {
 	a.Needed = run.Progress().Waiting != ""
 
-	var disconnected []api.AttachedHost
 	for _, x := range v.status.Volumes {
 		isOutdated := slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool {
 			returnsHere := m.Served && m.Home == v.status.Node && m.GroupID == x.GroupID
@@ -195,14 +194,9 @@ func (a *failbackActions) addHomeHosts(ctx context.Context, v *visit, run api.Fa
 			continue
 		}
 
-		disconnected = append(disconnected, x.Disconnected...)
 		if len(sessionsOf(v, x)) > 0 {
 			a.InUse = append(a.InUse, x.Name)
 		}
-	}
-
-	if len(disconnected) > 0 && a.Review == nil && a.Admin {
-		a.Review = v.reviewFailback(ctx, run, api.DescribeHosts(disconnected))
 	}
 }
 
@@ -311,12 +305,11 @@ type failbackReview struct {
 	Problem *api.Problem
 }
 
-// reviewFailback inspects the host's VMs, which is too costly to repeat every second. A change
-// of hosts, which describes the disconnected ones, repeats the inspection at once.
-func (v *visit) reviewFailback(ctx context.Context, run api.FailbackRun, hosts string) *failbackReview {
+// reviewFailback inspects the host's VMs, which is too costly to repeat every second.
+func (v *visit) reviewFailback(ctx context.Context, run api.FailbackRun) *failbackReview {
 	review := &failbackReview{Dir: v.query("dir")}
 	var err error
-	review.FailbackRun, err = cachedCall(v, "review "+run.ID+hosts, 30*time.Second, func() (api.FailbackRun, error) {
+	review.FailbackRun, err = cachedCall(v, "review "+run.ID, 30*time.Second, func() (api.FailbackRun, error) {
 		return v.site.opt.Source.PreviewFailback(ctx, run.FailbackScope, review.Dir)
 	})
 	if err != nil {

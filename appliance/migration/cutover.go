@@ -244,6 +244,7 @@ func (c *cutover) Resume() error {
 	if c.sealed {
 		c.g.Path.SetSpan(intercept.Span{})
 	}
+	c.g.RetractLastWrite()
 	c.g.Path.Release()
 
 	var stopped error
@@ -327,6 +328,8 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	if point.End != end {
 		return "", fmt.Errorf("%w: the cluster is at %d beyond the point of the cutover, %d", api.ErrConflict, point.End, end)
 	}
+
+	c.g.AnnounceLastWrite(ctx)
 	if len(disks) == 0 { // a full node may commit a point that it cannot read
 		return fmt.Sprint(end), c.awaitIngest(ctx, point)
 	}

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/release"
 )
 
@@ -86,6 +89,10 @@ func (s *Supervisor) checkSwitch(check func(*snapshot) error) error {
 	return nil
 }
 
+// LostWritesFile in Options.Dir means that Force has given up writes that hosts may have cached.
+// The gateway removes it when it has recorded those hosts as stale.
+const LostWritesFile = "lost-writes"
+
 // Force makes this member the primary without the witness. The gateway's audit log gets the entry
 // by once the gateway has started.
 func (s *Supervisor) Force(by api.AuditEntry) error {
@@ -96,8 +103,20 @@ func (s *Supervisor) Force(by api.AuditEntry) error {
 		return errSingle
 	}
 
+	// The mark precedes the step, so that no crash lets the gateway serve this copy without it.
+	marker := filepath.Join(s.opt.Dir, LostWritesFile)
+	losesWrites := s.machine.View().MayLackWrites()
+	if losesWrites {
+		if err := durable.Replace(marker, nil); err != nil {
+			return err
+		}
+	}
+
 	step, err := s.machine.Force()
 	if err != nil {
+		if losesWrites {
+			_ = os.Remove(marker) // at worst, the hosts must be attached again after the next takeover
+		}
 		return refusal(err)
 	}
 	if !s.turn.Primary {

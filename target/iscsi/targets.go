@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirstor/weir/target"
@@ -27,6 +28,31 @@ func VolumeOf(iqn string) (string, bool) {
 	return iqn[len(namePrefix):], true
 }
 
+// GenerationMark precedes the number at the end of a target name that has a generation.
+const GenerationMark = ":gen:"
+
+// WithGeneration returns a further name for the target iqn, or iqn itself for generation 0. By the
+// name that it uses, an initiator shows when it was configured.
+func WithGeneration(iqn string, generation int) string {
+	if generation == 0 {
+		return iqn
+	}
+	return iqn + GenerationMark + strconv.Itoa(generation)
+}
+
+// CutGeneration is the inverse of WithGeneration.
+func CutGeneration(name string) (iqn string, generation int) {
+	i := strings.LastIndex(name, GenerationMark)
+	if i < 0 {
+		return name, 0
+	}
+	n, err := strconv.ParseUint(name[i+len(GenerationMark):], 10, 31)
+	if err != nil || WithGeneration(name[:i], int(n)) != name {
+		return name, 0
+	}
+	return name[:i], int(n)
+}
+
 // Targets provides the volumes that a Server serves. Its methods are called concurrently.
 type Targets interface {
 	// Target returns the device for the target named iqn. It must keep returning the same Device
@@ -46,6 +72,10 @@ type TargetInfo struct {
 	Owner     [16]byte // identifies the owner for Options.Attach; not sent to initiators
 	Removable bool     // the medium can be ejected
 	Access    Access
+
+	// Generation is that of the name which was looked up, for Options.Attach. IQN has none, so that
+	// the sessions of all generations share one logical unit.
+	Generation int
 
 	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of
 	// power. If it is 0, WRITE ATOMIC is not offered.

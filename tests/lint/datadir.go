@@ -37,7 +37,8 @@ var directWriters = map[string][]string{
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/restore/vmrestore",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
-		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/seed"},
+		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/seed",
+		"appliance/internal/access/outsidecopy.go"},
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/failback/failbackservice/recycle.go", "appliance/failback/failbackservice/changeddisks.go",
 		"appliance/failover", "appliance/plans/planservice", "appliance/machine/hypervisor/trial.go"},

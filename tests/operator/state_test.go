@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	nbd "github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -192,7 +193,7 @@ func (s *state) facts() (facts []string) {
 // revert.
 func (w *world) attach(ctx context.Context, v *volume) (conn *nbd.Client, err error) {
 	err = eventually(ctx, func() (err error) {
-		conn, err = nbd.Dial(w.daemons[v.gateway].Addresses.NBD, v.Name)
+		conn, err = nbd.Dial(w.daemons[v.gateway].Addresses.NBD, w.printedExport(ctx, v))
 		if err == nil {
 			return nil
 		}
@@ -207,6 +208,16 @@ func (w *world) attach(ctx context.Context, v *volume) (conn *nbd.Client, err er
 		return nil, violated(ruleEnds, "volume %s cannot be attached: %v", v.key(), err)
 	}
 	return conn, nil
+}
+
+// printedExport returns the export in the printed steps. Every client of the test needs it, because
+// a crash makes its address that of a stale host.
+func (w *world) printedExport(ctx context.Context, v *volume) string {
+	now, err := w.api(v.gateway).Volume(ctx, v.Name)
+	if err != nil {
+		return v.Name
+	}
+	return hostconfig.ExportOf(now.Attach.NBD)
 }
 
 // readVolume tries twice, because a volume that becomes outdated fails the reads of existing

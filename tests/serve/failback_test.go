@@ -40,10 +40,10 @@ func TestFailbackOfAnAmbiguousName(t *testing.T) {
 }
 
 // A host that has never logged out of a deleted copy would log in to the next one with its old
-// cache, so that is not served.
+// cache, so it is refused there.
 //
 //weir:full-only
-func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
+func TestHostOfADeletedCopyIsStale(t *testing.T) {
 	s := newSites(t)
 	s.joinSite()
 	s.serve("--force")
@@ -55,8 +55,7 @@ func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
 	s.shows(s.gw2, "status", "read-only")
 	s.weir(s.gw2, "group delete gw1-main --yes")
 
-	s.shows(s.p1, "failover gw1/main --serve --force --dry-run", "weir session forget ds")
-	s.weir(s.gw2, "session forget ds")
 	_, uris := s.serve("--force")
+	s.has(uris["ds"], ":gen:")
 	s.holds(uris["ds"], 1)
 }

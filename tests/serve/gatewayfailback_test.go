@@ -65,11 +65,10 @@ func TestGatewayFailsBack(t *testing.T) {
 	s.shows(s.gw1, "status", "weir failback gw1\n")
 	s.shows(s.p1, "status", "weir failback gw1\n")
 
-	// Nothing is forgotten or overwritten without the confirmation.
+	// Nothing is overwritten without the confirmation.
 	s.has(s.weir(s.p1, "failback gw1 --hold"), "Failback of gateway gw1: waiting", "run on gw1:\n")
 	s.refused(s.gw1, "failback web --yes", "returns together with the other groups", "weir failback gw1\n")
-	s.refused(s.gw1, "failback gw1", "Volume ds is overwritten", "Volume db is overwritten", "without a logout) at volume web")
-	s.has(s.weir(s.gw1, "failback gw1 --dry-run"), "without a logout) at volume web")
+	s.refused(s.gw1, "failback gw1", "Volume ds is overwritten", "Volume db is overwritten")
 	s.has(s.weir(s.gw1, "failback gw1 --yes"), "Failback of gateway gw1: held")
 	s.has(s.weir(s.gw1, "failback gw1 --cancel"), "canceled", "weir failback gw1 --undo")
 	s.has(s.weir(s.gw1, "failback gw1 --undo --yes"), "Group main gets", "Group shop gets", "weir failback gw1 --lost")

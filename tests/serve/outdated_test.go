@@ -43,7 +43,7 @@ func notReady(err error) bool {
 
 // After a failover, no host reads the old content at home: not in a session that exists, not in a
 // new one, and not after a restart of the gateway. An operator reads the unsent writes under
-// another identity. The paths work again after the failback.
+// another identity. Other hosts use the old names after the failback.
 func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "nbdcopy")
 	s := newSites(t)
@@ -123,7 +123,6 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	s.p1 = s.start(s.p1.Spec)
 	s.has(s.awaitSuccess(s.p1, "failback ds"), "weir failback")
 	s.awaitSuccess(s.gw1, "failback ds --status") // the gateway has reconnected
-	s.weir(s.gw1, "session forget ds")
 	away, err := s.login(s.uri(s.gw2, "ds"), "a")
 	s.must(err)
 

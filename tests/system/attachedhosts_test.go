@@ -44,48 +44,37 @@ func killQEMU(qemu *exec.Cmd) {
 	_ = qemu.Wait()
 }
 
-// A QEMU that has outlived a crash of the gateway blocks a revert, until it has ended or the
-// operator has run the printed command.
+// A QEMU that has outlived a crash of the gateway is stale after a revert. Later programs on the
+// same computer are not.
 //
 //weir:extra
-func TestRevertWaitsForDisconnectedHost(t *testing.T) {
+func TestRevertUnderDisconnectedHost(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 5*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
 	weir(t, ctx, d, "snapshot", "create", "web@good")
 
-	for _, uri := range []func(*harness.Daemon, string) string{nbdURI, iscsiURI} {
-		for _, forget := range []bool{false, true} {
-			qemu := attachQEMU(t, ctx, d, uri(d, "web"))
-			if err := errors.Join(qemu.Process.Signal(syscall.SIGSTOP), d.Kill()); err != nil {
-				t.Fatal(err)
-			}
+	for i, uri := range []func(*harness.Daemon, string) string{nbdURI, iscsiURI} {
+		qemu := attachQEMU(t, ctx, d, uri(d, "web"))
+		if err := errors.Join(qemu.Process.Signal(syscall.SIGSTOP), d.Kill()); err != nil {
+			t.Fatal(err)
+		}
 
-			d = restarted(t, ctx, d)
-			out, err := exec.CommandContext(ctx, weirBinary, "restore", "web", "--at", "good", "--yes", "--data", d.Data).CombinedOutput()
-			if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
-				t.Fatalf("the revert under a disconnected host: %v\n%s", err, out)
-			}
+		d = restarted(t, ctx, d)
+		if list := weir(t, ctx, d, "session", "list", "--disconnected"); !strings.Contains(list, "127.0.0.1") {
+			t.Errorf("the host is not listed: %s", list)
+		}
 
-			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 7)
-			if list := weir(t, ctx, d, "session", "list", "--disconnected"); !strings.Contains(list, "127.0.0.1") {
-				t.Errorf("the host is not listed: %s", list)
-			}
-
-			if forget {
-				weir(t, ctx, d, "session", "forget", "web")
-			} else {
-				killQEMU(qemu)
-			}
-
-			weir(t, ctx, d, "restore", "web", "--at", "good", "--yes")
-			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 1)
+		weir(t, ctx, d, "restore", "web", "--at", "good", "--yes")
+		qemuBlock(t, ctx, "read", uri(d, "web"), 0, 1)
+		if got, want := printedExport(d, "web"), fmt.Sprint("web+", i+1); got != want {
+			t.Errorf("the steps have the export %s, want %s", got, want)
 		}
 	}
 }
 
-// Scripts that only read, or that log out, do not block a revert. Python is not among the programs
+// Scripts that only read, or that log out, do not become stale. Python is not among the programs
 // whose processes the gateway follows, so it counts as a remote client.
 //
 //weir:extra
@@ -116,9 +105,9 @@ func TestRevertAfterScripts(t *testing.T) {
 	revert()
 
 	script("h.pwrite(bytes(512), 0)")
-	out, err := exec.CommandContext(ctx, weirBinary, "restore", "web", "--at", "good", "--yes", "--data", d.Data).CombinedOutput()
-	if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
-		t.Errorf("the revert after a writer without a logout: %v\n%s", err, out)
+	revert()
+	if got := printedExport(d, "web"); got != "web+1" {
+		t.Errorf("only the writer without a logout is stale, but the steps have the export %s", got)
 	}
 }
 
@@ -141,12 +130,10 @@ func TestPairRemembersAttachedHosts(t *testing.T) {
 	secondary.await(api.PairPrimary, api.PairAlone)
 	r.readVolume()
 
-	if out, err := secondary.try("restore", "v", "--at", "good", "--yes"); !strings.Contains(fmt.Sprint(out, err), "weir session forget v") {
-		t.Fatalf("the revert after a takeover: %v\n%s", err, out)
-	}
-
-	secondary.weir("session", "forget", "v")
 	secondary.weir("restore", "v", "--at", "good", "--yes")
+	if c, err := nbd.Dial(pairNBD, "v"); err == nil {
+		t.Errorf("the host of the former primary is admitted after a revert: %v", c.Close())
+	}
 }
 
 // A cutover under an attached host asks at a terminal, and warns a script.

@@ -174,7 +174,7 @@ func (c *cluster) readsKept(t *testing.T, ctx context.Context, volume string) {
 	read := func(name string) []byte {
 		t.Helper()
 		b := make([]byte, crashVolumeBytes)
-		conn, err := client.Dial(c.gateway.Addresses.NBD, name)
+		conn, err := client.Dial(c.gateway.Addresses.NBD, printedExport(c.gateway, name))
 		if err != nil {
 			t.Fatal(err)
 		}

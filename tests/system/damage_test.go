@@ -141,7 +141,7 @@ func refused(t *testing.T, ctx context.Context, spec harness.Spec, parts ...stri
 	d, err := spec.Start(ctx)
 	if err == nil {
 		defer func() { _ = d.Kill() }()
-		if c, err := client.Dial(d.Addresses.NBD, "v"); err == nil {
+		if c, err := client.Dial(d.Addresses.NBD, printedExport(d, "v")); err == nil {
 			_ = c.Close()
 			t.Fatal("the volume is served despite the damage")
 		}

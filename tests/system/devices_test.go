@@ -92,13 +92,13 @@ func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []s
 
 		for connection := range 2 {
 			if number > 0 && connection == 1 {
-				s, err := initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:"+name, initiator.Options{})
+				s, err := initiator.Dial(ctx, d.Addresses.ISCSI, printedTarget(d, name), initiator.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
 				devs, closers = append(devs, iscsiDevice{s}), append(closers, s.Close)
 			} else {
-				c, err := client.Dial(d.Addresses.NBD, name)
+				c, err := client.Dial(d.Addresses.NBD, printedExport(d, name))
 				if err != nil {
 					t.Fatal(err)
 				}

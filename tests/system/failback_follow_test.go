@@ -253,7 +253,7 @@ func restarted(t *testing.T, ctx context.Context, d *harness.Daemon) *harness.Da
 // holdsWrites checks that each block of the volume holds its newest acknowledged write.
 func holdsWrites(t *testing.T, d *harness.Daemon, acked uint64) {
 	t.Helper()
-	c, err := nbdclient.Dial(d.Addresses.NBD, "v")
+	c, err := nbdclient.Dial(d.Addresses.NBD, printedExport(d, "v"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestInstantCutoverIsTakenBack(t *testing.T) {
 	weir(t, ctx, d, "group", "takeover", "main")
 
 	testenv.Eventually(t, "the source takes writes again", func() error {
-		c, err := client.Dial(d.Addresses.NBD, "v")
+		c, err := client.Dial(d.Addresses.NBD, printedExport(d, "v"))
 		if err != nil {
 			return err
 		}

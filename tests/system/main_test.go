@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -154,9 +155,35 @@ func iscsiURI(d *harness.Daemon, volume string) string {
 	return "iscsi://" + d.Addresses.ISCSI + "/iqn.2026-11.io.weir:" + volume + "/0"
 }
 
+// printedExport returns the export of a volume in the printed steps. The test's process needs it
+// after a crash has kept it from logging out. For a point or a clone, it returns the name itself.
+func printedExport(d *harness.Daemon, name string) string {
+	if d.Client == nil || strings.Contains(name, "@") {
+		return name
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	v, err := d.Client.Volume(ctx, name)
+	if err != nil || v.Attach.NBD == "" {
+		return name
+	}
+	return hostconfig.ExportOf(v.Attach.NBD)
+}
+
+// printedTarget is like printedExport for the name of a volume's iSCSI target.
+func printedTarget(d *harness.Daemon, volume string) string {
+	name := "iqn.2026-11.io.weir:" + volume
+	if _, generation, found := strings.Cut(printedExport(d, volume), "+"); found {
+		name += ":gen:" + generation
+	}
+	return name
+}
+
 func dialNBD(t *testing.T, d *harness.Daemon, volume string) *client.Client {
 	t.Helper()
-	c, err := client.Dial(d.Addresses.NBD, volume)
+	c, err := client.Dial(d.Addresses.NBD, printedExport(d, volume))
 	if err != nil {
 		t.Fatal(err)
 	}

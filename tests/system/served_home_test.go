@@ -89,11 +89,18 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 	awaitUnmount, unmount := guestSignal(t)
 	awaitReturn, returned := guestSignal(t)
 	attach := strings.Join(recipe(t, s.gateway, "v", "Linux over iSCSI"), "\n") + "\nuntil [ -b /dev/sd? ]; do sleep 0.2; done"
+	volume, err := s.gateway.Client.Volume(ctx, "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	target := strings.Split(volume.Attach.ISCSI, "/")[3]
+	attachAgain := strings.ReplaceAll(attach, target, target+":gen:1") // the host was attached at the failover
 	detach := strings.Join(wholeRecipe(t, s.gateway, "v", "Linux over iSCSI").Detach, "\n")
 	script := strings.Join([]string{
 		"echo InitiatorName=" + initiator + " >/etc/iscsi/initiatorname.iscsi; iscsid; mkdir /data", attach,
 		"/usr/sbin/mke2fs -q -t ext4 -E lazy_itable_init=0 /dev/sd?; mount -t ext4 /dev/sd? /data; echo one >/data/before; sync; echo '#'",
-		awaitUnmount, "umount /data", detach, awaitReturn, attach,
+		awaitUnmount, "umount /data", detach, awaitReturn, attachAgain,
 		"mount -t ext4 /dev/sd? /data; echo three >/data/after; umount /data; e2fsck -fn /dev/sd?",
 		"mount -t ext4 /dev/sd? /data; echo $(cat /data/before /data/away /data/after)",
 	}, "\n")
@@ -124,12 +131,9 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 
 	s.gateway = s.startGateway(t, ctx, "gw1") // at a port that the host does not know
 	awaitSuccess(t, s.provider, "failback", "v")
-	testenv.Until(t, "the confirmation lists the disconnected host", func() bool {
-		out, _ := harness.Run(ctx, weirBinary, "failback", "v", "--dry-run", "--data", s.gateway.Data)
-		return strings.Contains(out, initiator)
-	})
+	awaitOutdated(t, s.gateway, "v")
 
-	// No confirmation covers a host that is connected.
+	// The failback waits for a host that is connected.
 	kill()
 	s.gateway = s.startGateway(t, ctx, "gw1", portal...)
 	awaitGuest(t, "has logged in again", func() bool { return strings.Contains(weir(t, ctx, s.gateway, "session", "list"), initiator) })

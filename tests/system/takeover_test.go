@@ -88,7 +88,7 @@ func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []st
 		return nil
 	})
 
-	c, err := nbdclient.Dial(d.Addresses.NBD, crashVolumes[0])
+	c, err := nbdclient.Dial(d.Addresses.NBD, printedExport(d, crashVolumes[0]))
 	if err != nil && strings.Contains(err.Error(), "is outdated") { // the test has been a host of the volume
 		return
 	}
@@ -232,10 +232,6 @@ func TestTakeover(t *testing.T) {
 	p.restart(t, ctx, "gw1")
 	first = p.gateways["gw1"]
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
-
-	for _, name := range crashVolumes {
-		weir(t, ctx, first, "session", "forget", name) // the initiators did not log out
-	}
 
 	weir(t, ctx, first, "group", "restore")
 	before := outdatedStateOf(t, h, second)

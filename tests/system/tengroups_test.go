@@ -115,7 +115,7 @@ func (f *fleet) read(at string, volumes []uint32) stamp.State {
 	for _, v := range volumes {
 		var c *client.Client
 		testenv.Eventually(f.t, "attaching "+volumeName(v)+at, func() (err error) {
-			c, err = client.Dial(f.gateway.Addresses.NBD, volumeName(v)+at)
+			c, err = client.Dial(f.gateway.Addresses.NBD, printedExport(f.gateway, volumeName(v)+at))
 			return err
 		})
 		f.must("reading "+volumeName(v)+at, f.h.ReadState(s, v, c, c.Size))
@@ -134,7 +134,7 @@ func (f *fleet) host(v uint32, ops int) func(context.Context) error {
 	if f.rng.IntN(2) == 0 {
 		dev = nbdDevice{dialNBD(f.t, f.gateway, volumeName(v))}
 	} else {
-		s, err := initiator.Dial(f.ctx, f.gateway.Addresses.ISCSI, "iqn.2026-11.io.weir:"+volumeName(v), initiator.Options{})
+		s, err := initiator.Dial(f.ctx, f.gateway.Addresses.ISCSI, printedTarget(f.gateway, volumeName(v)), initiator.Options{})
 		f.must("attaching", err)
 		dev = iscsiDevice{s}
 	}

@@ -27,12 +27,11 @@ type proposal struct {
 	Group   string
 	Domain  failback.Domain
 	Effect  string
-	Hosts   []api.AttachedHost // the disconnected hosts that the confirmation declares detached
 }
 
 // effects returns the paragraphs that the administrator confirms.
 func (p proposal) effects() []string {
-	all := []string{p.Effect, describeDisconnected(p.Hosts), p.warning}
+	all := []string{p.Effect, p.warning}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
@@ -94,9 +93,6 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 		}
 
 		if err := s.gateway.Permit(p.order, p.Domain); err != nil {
-			return run, err
-		}
-		if err := s.c.forgetHosts(p.order.GroupName, p.Hosts); err != nil {
 			return run, err
 		}
 
@@ -204,30 +200,11 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 	return proposals, err
 }
 
-// proposeHosts is the proposal for attached volumes that have a permit. It has the hosts that were
-// disconnected since the authorization, for which the failback would wait forever.
-func (s *Manager) proposeHosts(o failback.Order) proposal {
-	p := proposal{order: o, Group: o.Group}
-	permit, err := s.gateway.Permits.Load(o.Group)
-	if err != nil || !permit.Writes() {
-		return p
-	}
-
-	if g, err := s.c.Groups.Find(permit.Machine); err == nil { // a replacement gateway may not have it yet
-		p.order.GroupName = g.Name
-		_, p.Hosts = splitHosts(g)
-	}
-	return p
-}
-
-// needsPermit reports whether an order has no permit with the arguments of a request, or waits for
-// further disconnected hosts. It refuses arguments that can have no effect.
+// needsPermit reports whether an order has no permit with the arguments of a request. It refuses
+// arguments that can have no effect.
 func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, error) {
 	if o.Served {
-		if o.Canceled || o.Role != failback.AtHome {
-			return false, nil
-		}
-		return !s.gateway.Permitted(o) || len(s.proposeHosts(o).Hosts) > 0, nil
+		return !o.Canceled && o.Role == failback.AtHome && !s.gateway.Permitted(o), nil
 	}
 	if o.Canceled || !s.gateway.Permitted(o) {
 		return !o.Canceled, nil
@@ -252,9 +229,6 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	p.order, p.Group = o, o.Group
 	if !failbackID.MatchString(o.Failback) || config.CheckGroupName(o.GroupName) != nil {
 		return p, fmt.Errorf("%w: the cluster has sent the invalid names %.80q and %.80q", api.ErrInvalid, o.Failback, o.GroupName)
-	}
-	if o.Served && s.gateway.Permitted(o) {
-		return s.proposeHosts(o), nil
 	}
 	if o.Served {
 		return homeVolumes{s.c}.propose(ctx, o)

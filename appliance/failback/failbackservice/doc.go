@@ -6,7 +6,6 @@
 //	filled.go     a node makes a VM readable that is shut off on a clone
 //	recycle.go    a node turns the disks of a failover into standby disks again, with changeddisks.go
 //	authorize.go  a gateway lists the effects on its host, and stores the permits
-//	homehosts.go  the disconnected hosts that an authorization covers
 //	inspect.go    the dry run at the home gateway
 //	readiness.go  repeats that dry run while a VM is at home
 //	copy.go       the home gateway saves and writes the images

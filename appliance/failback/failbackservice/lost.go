@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -20,8 +19,7 @@ import (
 // stranded is an outdated group of this gateway, and the cluster's status of it.
 type stranded struct {
 	*group.Group
-	seen  *rpc.GroupStatus
-	hosts []api.AttachedHost // the disconnected hosts that the confirmation declares detached
+	seen *rpc.GroupStatus
 }
 
 func (g stranded) id() string { return g.Path.ID().String() }
@@ -68,7 +66,7 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 			return api.FailbackRun{}, err
 		}
 
-		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil, g.hosts))
+		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil))
 		run.Effects = append(run.Effects, effect)
 
 		run.Machines = append(run.Machines, api.FailbackMachine{
@@ -137,11 +135,10 @@ func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, run
 		}
 
 		anyNamed = anyNamed || named
-		_, hosts := splitHosts(g)
 		if named || inRun {
-			found = append(found, stranded{g, seen, hosts})
+			found = append(found, stranded{g, seen})
 		} else if describe.Served(seen) && seen.GetMachine().GetKind() == "" {
-			failedOver = append(failedOver, stranded{g, seen, hosts})
+			failedOver = append(failedOver, stranded{g, seen})
 		}
 	}
 
@@ -183,13 +180,11 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 		return "", errNotServed(g.seen)
 	}
 
-	if connected, _ := splitHosts(g.Group); len(connected) > 0 {
-		release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
-		if err != nil {
-			return "", err
-		}
-		release()
+	release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
+	if err != nil {
+		return "", err
 	}
+	release()
 
 	loss := fmt.Sprintf("The writes that gateway %s has not sent are lost. They amount to %s, plus any later writes.", h.Name, describe.Loss(remote).Text())
 	point := fmt.Sprintf("recovery point %d of %s", h.Point.End, api.TimeText(h.Time))
@@ -200,18 +195,14 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 		point = fmt.Sprintf("recovery point %d", readable.End)
 	}
 
-	effect = fmt.Sprintf("%s Group %s returns at its %s. Make sure that no host still uses it at gateway %s.\n%s\n%s",
-		loss, g.Name, point, h.Name, volumeEffects(g.Group, h), describeDisconnected(g.hosts))
-	return strings.TrimSpace(effect), nil
+	effect = fmt.Sprintf("%s Group %s returns at its %s. Make sure that no host still uses it at gateway %s.\n%s",
+		loss, g.Name, point, h.Name, volumeEffects(g.Group, h))
+	return effect, nil
 }
 
 // takeStranded ends the part of a group in any failback of the cluster, and starts to take it back.
 // It can be repeated.
 func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.FailbackRun) error {
-	if err := s.c.forgetHosts(g.Name, g.hosts); err != nil {
-		return err
-	}
-
 	for _, r := range runs {
 		if !unfinished(r) || !slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.id() && m.LeftOut == "" }) {
 			continue

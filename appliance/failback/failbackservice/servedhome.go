@@ -71,8 +71,7 @@ func (s homeVolumes) propose(ctx context.Context, o failback.Order) (proposal, e
 	}
 
 	p.Effect = volumeEffects(g, h)
-	connected, disconnected := splitHosts(g)
-	p.Hosts = disconnected
+	connected := slices.DeleteFunc(g.Hosts(), func(h api.AttachedHost) bool { return h.Session == "" })
 	if len(connected) > 0 {
 		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + api.DescribeHosts(connected) + "."
 	}

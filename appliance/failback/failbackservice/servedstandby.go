@@ -96,7 +96,7 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 
 	awaitHosts := func(ctx context.Context) error {
 		for {
-			release, err := g.Shared.Access.Guard(ctx, "is returning to its home gateway", g.VolumeIDs()...)
+			release, err := g.Shared.Access.GuardAfterLogout(ctx, "is returning to its home gateway", g.VolumeIDs()...)
 			if err == nil {
 				unguard = release
 				report(api.Progress{})

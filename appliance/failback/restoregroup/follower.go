@@ -215,7 +215,7 @@ func (f *Follower) advanceLocked(ctx context.Context, h replicate.Head, report f
 	return err
 }
 
-// KeepHostsOut returns an error that names the hosts which may have cached the outdated content. If
+// KeepHostsOut returns an error that names the hosts which are connected to the outdated volumes. If
 // there are none, no host can attach until the group is back, or until Pause.
 func (f *Follower) KeepHostsOut(ctx context.Context) error { return f.do(ctx, f.guardLocked) }
 
@@ -313,6 +313,9 @@ func (f *Follower) Release(ctx context.Context) error {
 		kept := g.Record.Get().KeptPoint()
 		f.closeFilesLocked()
 		if err := f.guardLocked(ctx); err != nil {
+			return err
+		}
+		if err := g.Shared.Access.MarkStale(g.VolumeIDs()...); err != nil {
 			return err
 		}
 		if err := prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}); err != nil {

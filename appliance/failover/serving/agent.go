@@ -157,7 +157,7 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 		return reply, fmt.Errorf("it has %d groups, which is the limit", config.GroupsMax)
 	}
 
-	if err := a.Shared.Access.CheckNoHosts(in.VolumeIDs...); err != nil { // the hosts of a deleted copy count too
+	if err := a.Shared.Access.CheckNoHosts(in.VolumeIDs...); err != nil {
 		return reply, err
 	}
 

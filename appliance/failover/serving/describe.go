@@ -60,7 +60,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 			Name:      v.Name(),
 			ID:        v.ID().String(),
 			BlockSize: v.BlockSize(),
-			Attach:    targetname.Attach(at, v.Name(), v.ID().UUID),
+			Attach:    g.URIs(at, v),
 			Access:    abridged(access),
 		})
 	}

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -28,6 +30,9 @@ type hostKey struct {
 }
 
 func hostKeyOf(c Client) hostKey { return hostKey{c.Protocol, c.hostName(), processOf(c)} }
+
+// isNamed reports whether an operator's name selects the host. An empty name selects all hosts.
+func (h hostKey) isNamed(name string) bool { return name == "" || strings.EqualFold(h.Name, name) }
 
 // attachment records that a host has attached a volume, and has not logged out since.
 type attachment struct {
@@ -66,6 +71,9 @@ type attachments struct {
 	file  recordfile.File // empty if nothing is stored
 	warn  func(text string)
 
+	outside string        // the path of a copy outside the data directory; empty if there is none
+	changes atomic.Uint64 // counts the versions that were taken for saving
+
 	saving sync.Mutex // held while the file is written; taken before mu
 	failed bool       // the latest write has failed; guarded by saving
 
@@ -74,6 +82,10 @@ type attachments struct {
 	mu      sync.Mutex
 	volumes map[ident.UUID][]attachment // oldest first
 	dirty   bool
+
+	names        map[string]nameRecord    // by volume name
+	namesUnsaved bool                     // names differs from staleFile
+	refused      map[string][]refusedHost // by volume name, oldest first; not stored
 }
 
 // KeepAttachments loads the record of attached hosts from a file, and keeps that file up to date.
@@ -83,28 +95,44 @@ func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) er
 	a := &t.attachments
 	a.files = t.files
 	a.file = file
+	a.outside = t.OutsideCopy
 	a.warn = warn
 
+	if err := a.loadNames(); err != nil {
+		return err
+	}
+
 	var stored attachmentsJSON
-	b, err := file.Load(t.files, warn)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
+	err := a.load(file, &stored)
+	if errors.Is(err, os.ErrNotExist) {
+		a.loadOutsideCopy()
 		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	maps.Copy(a.volumes, stored.Volumes)
+	a.loadIdle()
+	return nil
+}
+
+// load decodes a record into v. It only reports one that is damaged, which the next save replaces.
+func (a *attachments) load(file recordfile.File, v any) error {
+	b, err := file.Load(a.files, a.warn)
+	switch {
 	case err == nil:
-		err = file.Decode(b, &stored)
+		err = file.Decode(b, v)
 	case !errors.Is(err, recordfile.ErrDamaged):
 		return fmt.Errorf("record of attached hosts: %w", err)
 	}
 
 	if err != nil {
-		warn(fmt.Sprintf("%v. The volumes are not affected, but the gateway no longer knows which hosts had them attached. "+
-			"Before a revert, restore or failback, check that no disconnected host has a volume mounted", err))
+		a.warn(fmt.Sprintf("%v. The volumes are not affected, but the gateway no longer knows which hosts had them attached, "+
+			"so it cannot refuse those hosts after a revert, restore or failback", err))
 		a.dirty = true
-		return nil
+		a.namesUnsaved = a.namesUnsaved || file == a.staleFile()
 	}
-
-	maps.Copy(a.volumes, stored.Volumes)
-	a.loadIdle()
 	return nil
 }
 
@@ -208,7 +236,28 @@ func (a *attachments) takeChanges(force bool) (record attachmentsJSON, changed b
 		record.Volumes[id] = slices.Clone(hosts)
 	}
 	a.dirty = false
+	a.changes.Add(1)
 	return record, true
+}
+
+// saveNamesIfChanged returns the names that it has saved, or that were saved before. The caller
+// holds a.saving.
+func (a *attachments) saveNamesIfChanged() (map[string]nameRecord, error) {
+	a.mu.Lock()
+	names, unsaved := maps.Clone(a.names), a.namesUnsaved
+	a.mu.Unlock()
+	if !unsaved {
+		return names, nil
+	}
+
+	if err := a.staleFile().Write(a.files, staleJSON{names}); err != nil {
+		return names, err
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.namesUnsaved = !reflect.DeepEqual(names, a.names)
+	return names, nil
 }
 
 // SaveAttachments returns when the record of attached hosts is on stable storage. Concurrent calls
@@ -224,9 +273,7 @@ func (t *Table) SaveAttachments() error {
 		return nil
 	}
 
-	idleErr := a.saveIdle(record)
-	writeErr := a.file.Write(a.files, record)
-	err := errors.Join(idleErr, writeErr)
+	err := a.save(record)
 	if err != nil && !a.failed {
 		a.warn(fmt.Sprintf("the record of attached hosts cannot be written: %v. If the gateway restarts before that succeeds, "+
 			"a revert, restore or failback may overlook a disconnected host", err))
@@ -234,6 +281,22 @@ func (t *Table) SaveAttachments() error {
 
 	a.failed = err != nil
 	return err
+}
+
+// save writes the stale hosts first, so that a host which has become stale is always in one of the
+// files. The caller holds a.saving.
+func (a *attachments) save(record attachmentsJSON) error {
+	names, err := a.saveNamesIfChanged()
+	if err != nil {
+		return err
+	}
+
+	idleErr := a.saveIdle(record)
+	writeErr := a.file.Write(a.files, record)
+	if a.outside != "" {
+		a.saveOutsideCopy(record, names)
+	}
+	return errors.Join(idleErr, writeErr)
 }
 
 // Disconnected lists the hosts of a volume that have no session, but never logged out.
@@ -247,30 +310,18 @@ func (t *Table) Disconnected(volume ident.UUID) (hosts []api.AttachedHost) {
 	return hosts
 }
 
-// Forget durably removes and returns the disconnected hosts of the named volume: those with the
-// name host, or all if that is empty.
+// Forget durably removes and returns the disconnected and the stale hosts of the named volume:
+// those with the name host, or all if that is empty.
 func (t *Table) Forget(volume, host string) (forgotten []api.AttachedHost, err error) {
 	a := &t.attachments
-	matches := func(x attachment) bool { return x.Volume == volume && (host == "" || strings.EqualFold(x.Name, host)) }
+	matches := func(x attachment) bool { return x.Volume == volume && x.isNamed(host) }
+
 	a.mu.Lock()
+	forgotten = a.forgetStaleLocked(volume, host)
 	for id := range a.volumes {
 		forgotten = append(forgotten, a.removeLocked(id, matches)...)
 	}
 	a.mu.Unlock()
+
 	return forgotten, t.SaveAttachments()
-}
-
-// ForgetListed durably removes the given hosts, as Disconnected has described them, from the record
-// of the volumes. A host that is connected again, or that has attached a volume since, stays.
-func (t *Table) ForgetListed(volumes []ident.UUID, hosts []api.AttachedHost) error {
-	a := &t.attachments
-	listed := func(x attachment) bool { return slices.Contains(hosts, x.describe()) }
-
-	a.mu.Lock()
-	for _, id := range volumes {
-		a.removeLocked(id, listed)
-	}
-	a.mu.Unlock()
-
-	return t.SaveAttachments()
 }

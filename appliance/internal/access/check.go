@@ -33,6 +33,8 @@ type Client struct {
 	SocketOwner int  // ID of the process on this computer that has the TCP connection; 0 if it is not known
 
 	Outdated bool // it attaches a volume that is outdated; see Table.checkOutdated
+
+	Generation int // in the name that it has asked for; see the package comment
 }
 
 // hostName returns api.AttachedHost.Name.
@@ -73,6 +75,8 @@ func (c Client) String() string {
 type Refusal struct {
 	Text string
 	Busy bool // the volume is in use or reserved, so a later attempt may succeed
+
+	Repeated bool // the client was refused for the same reason before, which has been reported
 }
 
 func (r *Refusal) Error() string { return r.Text }

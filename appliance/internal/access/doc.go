@@ -38,10 +38,21 @@
 // # Guard
 //
 // A host that has a volume mounted caches its content, and keeps that cache when it reconnects. The
-// table therefore records each host from its login until its logout, durably. Table.Guard refuses
-// to replace a volume's content while the record has a host. A client that has only read may also
-// just close its connection. Otherwise a host leaves the record only if its process on this
-// computer has ended, or through Table.Forget or Table.ForgetListed.
+// table therefore records each host from its login until its logout, durably. A client that has
+// only read may also just close its connection. Otherwise a host leaves the record only if its
+// process on this computer has ended, or through Table.Forget. Table.Guard refuses to replace a
+// volume's content while a host is connected.
+//
+// # Stale hosts
+//
+// A host that is still in the record when the content is replaced becomes stale. Nothing in a login
+// shows whether a host has dropped its cache, except the name that it asks for. A volume's export
+// and target names therefore have a generation, which is 0 at first. A stale host is refused under
+// the generations that it may know, and the printed steps use a higher one. Other hosts may use any
+// generation up to that one.
+//
+// The record must outlive the gateway, so it is copied to the nodes and to a file outside the data
+// directory. See HostList.
 //
 // # Copies
 //

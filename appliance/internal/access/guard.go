@@ -16,19 +16,30 @@ import (
 type guard struct {
 	why     string
 	volumes []ident.UUID
+
+	needsLogout bool // see GuardAfterLogout
 }
 
-// Guard must precede every operation that replaces the content of volumes. It returns the error of
-// CheckNoHosts, after waiting a few seconds for hosts that are just detaching. Otherwise it refuses
-// all clients as busy, with the reason why, until release is called. release may be called more
-// than once. Recovery points and clones stay accessible.
+// Guard must precede every operation that replaces the content of volumes, which must also call
+// MarkStale. It returns the error of CheckNoHosts, after waiting a few seconds for hosts that are
+// just detaching. Otherwise it refuses all clients as busy, with the reason why, until release is
+// called. release may be called more than once. Recovery points and clones stay accessible.
 //
-// Guard disconnects nobody, because an initiator would reconnect with its cached data.
+// Guard disconnects nobody, because a host would lose the writes that it has cached.
 func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (release func(), err error) {
+	return t.awaitGuard(ctx, &guard{why: why, volumes: slices.Clone(volumes)})
+}
+
+// GuardAfterLogout is like Guard, but a disconnected host prevents it too. It is for a planned move,
+// which must not lose the writes that a host has cached during a short outage.
+func (t *Table) GuardAfterLogout(ctx context.Context, why string, volumes ...ident.UUID) (release func(), err error) {
+	return t.awaitGuard(ctx, &guard{why: why, volumes: slices.Clone(volumes), needsLogout: true})
+}
+
+func (t *Table) awaitGuard(ctx context.Context, g *guard) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
 
-	g := &guard{why, slices.Clone(volumes)}
 	for {
 		hosts, changed := t.tryGuard(g)
 		if len(hosts) == 0 {
@@ -49,7 +60,7 @@ func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (r
 func (t *Table) tryGuard(g *guard) (hosts []api.AttachedHost, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	hosts = t.hostsLocked(g.volumes)
+	hosts = slices.DeleteFunc(t.hostsLocked(g.volumes), func(h api.AttachedHost) bool { return !g.needsLogout && !connected(h) })
 	if len(hosts) == 0 {
 		t.mu.guards = append(t.mu.guards, g)
 	}
@@ -72,10 +83,11 @@ func (t *Table) busyLocked(volume ident.UUID) string {
 	return t.mu.reserved[volume]
 }
 
-// CheckNoHosts returns api.ErrConflict, with the names of the hosts and advice, unless the result
-// of Hosts is empty.
+// CheckNoHosts returns api.ErrConflict, with the names of the hosts and advice, if any is connected
+// to one of the volumes.
 func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
-	if hosts := t.Hosts(volumes...); len(hosts) > 0 {
+	hosts := slices.DeleteFunc(t.Hosts(volumes...), func(h api.AttachedHost) bool { return !connected(h) })
+	if len(hosts) > 0 {
 		return t.errAttached(hosts)
 	}
 	return nil
@@ -138,8 +150,8 @@ func (t *Table) errAttached(hosts []api.AttachedHost) error {
 	}
 
 	if len(forget) > 0 {
-		steps = append(steps, api.Step("a disconnected host can reconnect by itself, and would damage the new content with its cached data. "+
-			"Once it is off, has been restarted, or has unmounted the volume, "+where, slices.Compact(forget)...))
+		steps = append(steps, api.Step("a disconnected host may have writes in its cache, so let it reconnect and detach it there. "+
+			"To continue without those writes, "+where, slices.Compact(forget)...))
 	}
 
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, api.DescribeHosts(hosts)), "%s", api.Steps(steps...))

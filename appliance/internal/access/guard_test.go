@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
@@ -56,7 +57,7 @@ func TestGuardAfterSessions(t *testing.T) {
 		table := openKept(t, dir)
 		for _, e := range c.endings {
 			s := mustSit(t, table, c.client)
-			if openKept(t, dir).CheckNoHosts(web) == nil {
+			if len(openKept(t, dir).Hosts(web)) == 0 {
 				t.Errorf("%s: a crash loses the attached host", name)
 			}
 			if e.hungUp {
@@ -67,7 +68,7 @@ func TestGuardAfterSessions(t *testing.T) {
 		}
 
 		for _, table := range []*Table{table, openKept(t, dir)} {
-			if _, err := table.Guard(t.Context(), "is replaced", web); errors.Is(err, api.ErrConflict) != c.refused {
+			if _, err := table.GuardAfterLogout(t.Context(), "is moved", web); errors.Is(err, api.ErrConflict) != c.refused {
 				t.Errorf("%s: got %v, want refused = %v", name, err, c.refused)
 			}
 		}
@@ -106,28 +107,66 @@ func TestForgetAndRelease(t *testing.T) {
 	mustSit(t, table, nbdAt("10.0.0.1"))
 }
 
-// A confirmation covers neither a host that it has not listed, nor one that has reconnected since.
-func TestForgetListed(t *testing.T) {
+func TestStaleHosts(t *testing.T) {
+	stale, other := nbdAt("10.0.0.1"), nbdAt("10.0.0.2")
+	expect := func(table *Table, c Client, generation int, admitted bool) {
+		t.Helper()
+		c.Generation = generation
+		s, err := sit(t, table, "web", c, true)
+		if (err == nil) != admitted {
+			t.Errorf("%s in generation %d: got %v, want admitted = %v", c, generation, err, admitted)
+		}
+		if err == nil {
+			s.Detach()
+		}
+	}
+
 	dir := t.TempDir()
-	table := openKept(t, dir)
-	if _, err := table.Set(t.Context(), web, "web", Rules{Sharing: true}); err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"} {
-		mustSit(t, table, nbdAt(host))
-	}
+	home := openKept(t, dir)
+	mustSit(t, home, stale)
+	attached, _ := home.HostList(web, "web")
 
-	table = openKept(t, dir)
-	listed := table.Disconnected(web)[:2]
-	mustSit(t, table, nbdAt("10.0.0.2"))
-	if err := table.ForgetListed([]ident.UUID{web}, listed); err != nil {
+	if err := openKept(t, dir).MarkStale(web); err != nil {
 		t.Fatal(err)
 	}
 
-	left := openKept(t, dir).Disconnected(web)
-	if len(left) != 2 || left[0].Name != "10.0.0.2" || left[1].Name != "10.0.0.3" {
-		t.Errorf("the record has %v", left)
+	home = openKept(t, dir)
+	expect(home, stale, 0, false)
+	expect(home, stale, 1, true)
+	expect(home, other, 0, true)
+	expect(home, other, 2, false)
+	marked, _ := home.HostList(web, "web")
+
+	for _, c := range []struct {
+		list       HostList
+		history    History
+		admitted   bool
+		generation int
+	}{
+		{attached, Continued, true, 0},
+		{attached, Restored, false, 1},
+		{attached, Own, false, 1},
+		{marked, Continued, false, 1},
+		{marked, Own, true, 1}, // a failover is undone
+	} {
+		next := openKept(t, t.TempDir())
+		for range 2 {
+			if err := next.InheritHosts(map[string]ident.UUID{"web": web}, map[string]HostList{"web": c.list}, c.history); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		expect(next, stale, 0, c.admitted)
+		if got := next.Generation(web, "web"); got != c.generation {
+			t.Errorf("%+v: generation %d", c, got)
+		}
 	}
+
+	if hosts, err := home.Forget("web", ""); len(hosts) != 1 || err != nil {
+		t.Fatalf("forgetting the stale host: %v, %v", hosts, err)
+	}
+	expect(home, stale, 0, true)
+	expect(home, stale, 1, true)
 }
 
 func TestProcessEnded(t *testing.T) {
@@ -136,6 +175,10 @@ func TestProcessEnded(t *testing.T) {
 	}
 
 	self := processOf(atSocket(os.Getpid()))
+	if self.startedAfter(time.Now().Add(time.Second)) || !self.startedAfter(time.Now().Add(-24*time.Hour)) {
+		t.Errorf("the start of %+v is not within the last day", self)
+	}
+
 	for p, want := range map[process]bool{
 		self: false,
 		{self.Computer, self.Boot, self.PID, "1"}:                   true,
@@ -161,7 +204,7 @@ func FuzzAttachments(f *testing.F) {
 			t.Fatal(err)
 		}
 		mustSit(t, table, nbdAt("10.0.0.1"))
-		if openKept(t, dir).CheckNoHosts(web) == nil {
+		if len(openKept(t, dir).Hosts(web)) == 0 {
 			t.Error("the host was not stored")
 		}
 	})

@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // process identifies a client on this computer. Its cache ends with it, so it cannot reconnect with
@@ -73,6 +77,21 @@ func (p process) ended() bool {
 	stat := statOf(p.PID)
 	reused := p.Start != "" && stat.start != "" && stat.start != p.Start
 	return stat.zombie || reused
+}
+
+// startedAfter reports whether the process, which runs on this computer, is known to have started
+// after t.
+func (p process) startedAfter(t time.Time) bool {
+	const tick = 10 * time.Millisecond // USER_HZ is 100 on every architecture that Go supports
+
+	ticks, err := strconv.ParseInt(p.Start, 10, 64)
+	var sinceBoot unix.Timespec
+	if err != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &sinceBoot) != nil {
+		return false
+	}
+
+	age := time.Duration(sinceBoot.Nano()) - time.Duration(ticks+1)*tick
+	return age < time.Since(t)
 }
 
 type processStat struct {

@@ -39,6 +39,10 @@ type Table struct {
 	// advice on. It may be empty, and must be set before the table is shared.
 	Gateway string
 
+	// OutsideCopy is the path of a copy of the host lists that outlives the data directory. It may
+	// be empty, and must be set before KeepAttachments.
+	OutsideCopy string
+
 	files durable.Files
 	dir   string
 	key   cipher.AEAD
@@ -136,6 +140,8 @@ func Open(files durable.Files, dir string, repaired func(text string)) (*Table, 
 	t.mu.withheld = make(map[ident.UUID]bool)
 	t.mu.rulesLost = make(map[ident.UUID]bool)
 	t.attachments.volumes = make(map[ident.UUID][]attachment)
+	t.attachments.names = make(map[string]nameRecord)
+	t.attachments.refused = make(map[string][]refusedHost)
 	t.mu.changed = make(chan struct{})
 	t.mu.inRulesFile, t.mu.ofGroup = make(map[ident.UUID]bool), make(map[ident.UUID]map[ident.UUID]bool)
 	t.addRulesLocked(records)
@@ -231,6 +237,13 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 
 	if why := t.busyLocked(volume); why != "" && name == base(name) {
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
+	}
+
+	// The content of an outdated volume is not served, and its hosts must be able to log out.
+	if name == base(name) && !c.Outdated {
+		if err := t.attachments.checkStale(volume, name, c); err != nil {
+			return nil, nil, err
+		}
 	}
 
 	rules := t.rulesLocked(volume)

@@ -16,7 +16,10 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/target/shell"
@@ -113,28 +116,44 @@ func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) 
 	if rules := g.table.Rules(e.Owner); rules.LocalOver(access.NBD) {
 		c.Privileged = privileged(p.Addr, p.Local)
 	}
-	ro, err := g.table.Check(e.Owner, e.Name, c)
-	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, c, err)
+	name, _ := targetname.ParseExport(e.Name)
+	ro, err := g.table.Check(e.Owner, name, c)
+	return nbd.Access{ReadOnly: ro}, g.refused("nbd", name, c, err)
 }
 
 // attachNBD is called by the NBD server before a client's first request.
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
+	name, generation := targetname.ParseExport(a.Export.Name)
 	c := nbdClient(a.Peer)
 	c.Privileged = privileged(a.Peer.Addr, a.Peer.Local)
-	c.SocketOwner = g.socketOwner(a.Export.Name, a.Peer.Addr)
-	c.Outdated = g.isOutdated(a.Export.Name)
+	c.SocketOwner = g.socketOwner(name, a.Peer.Addr)
+	c.Generation = generation
 
-	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
+	p, err := g.attach(ctx, a.Export.Owner, name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
-		return nil, g.refused("nbd", a.Export.Name, c, err)
+		return nil, g.refused("nbd", name, c, err)
 	}
 
 	if p.Reader != a.Access.ReadOnly { // the rules have changed since the export was shown
 		p.Detach()
-		return nil, nbd.Refuse("the access rules of volume %s have just changed: try again", a.Export.Name)
+		return nil, nbd.Refuse("the access rules of volume %s have just changed: try again", name)
 	}
 
 	return p, nil
+}
+
+// attach is access.Table.Attach, with the checks that depend on the state of a volume's group.
+func (g *admission) attach(ctx context.Context, owner ident.UUID, name string, c access.Client, readOnly bool,
+	cut func(error)) (*access.Session, error) {
+	if g.proc.HasGateway() && !strings.Contains(name, "@") {
+		if in, v, err := g.groups.LookUp(name); err == nil {
+			if err := in.AwaitFirstTerm(ctx, v); err != nil {
+				return nil, err
+			}
+			c.Outdated = v.Handle().Outdated()
+		}
+	}
+	return g.table.Attach(ctx, owner, name, c, readOnly, cut)
 }
 
 // AttachISCSI is called by the iSCSI target before a session begins.
@@ -144,9 +163,9 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	c := iscsiClient(a)
 	c.Privileged = privileged(a.Peer, a.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer)
-	c.Outdated = g.isOutdated(name)
+	c.Generation = a.Target.Generation
 
-	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
+	p, err := g.attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
 		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.refused("iscsi", name, c, err))
@@ -167,7 +186,7 @@ func (g *admission) refused(frontend, volume string, c access.Client, err error)
 		return err
 	}
 	reason := strings.ReplaceAll(r.Text, c.Remote, "") // each attempt comes from another port
-	if g.refusals.first(frontend + volume + c.Addr.String() + c.Initiator + reason) {
+	if !r.Repeated && g.refusals.first(frontend+volume+c.Addr.String()+c.Initiator+reason) {
 		g.proc.Event("warning", "access.refused", c.String()+" was refused: "+r.Text)
 	}
 	return nbd.Refuse("%s", r.Text)
@@ -194,14 +213,21 @@ func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out
 		return out, err
 	}
 
-	_, v, unknown := s.groups.Volume(in.Volume)
+	g, v, unknown := s.groups.Volume(in.Volume)
 	if unknown == nil {
 		in.Volume = v.Name()
 	}
 
-	out.Hosts, err = s.admission.table.Forget(in.Volume, in.Host)
+	// A failback advises this call for the hosts that it waits for. They must not follow the volume
+	// home with their caches.
+	if unknown == nil && isHandingOver(g) {
+		out.Hosts, err = s.admission.table.StopWaiting(v.ID().UUID, in.Host)
+	} else {
+		out.Hosts, err = s.admission.table.Forget(in.Volume, in.Host)
+	}
+
 	for _, h := range out.Hosts {
-		s.proc.Event("warning", "session.forgotten", fmt.Sprintf("an operator has stated that %s no longer has volume %s mounted", h, h.Volume))
+		s.proc.Event("warning", "session.forgotten", fmt.Sprintf("an operator has stated that %s no longer counts as attached to volume %s", h, h.Volume))
 	}
 
 	switch {
@@ -215,6 +241,11 @@ func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out
 	}
 
 	return out, nil
+}
+
+func isHandingOver(g *group.Group) bool {
+	_, found := g.Gate.InProgress(gate.Cutover)
+	return found
 }
 
 // DropSession implements admin.Access.

@@ -28,7 +28,7 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 		return s.cloneSteps(ctx, in, reachedAt)
 	}
 
-	_, v, err := s.groups.Volume(in.Volume)
+	g, v, err := s.groups.Volume(in.Volume)
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
@@ -39,7 +39,7 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 	}
 
 	at := s.addressesForHosts(in.Address, rules, reachedAt)
-	volume := api.Volume{BlockSize: v.BlockSize(), Attach: targetname.Attach(at, v.Name(), v.ID().UUID)}
+	volume := api.Volume{BlockSize: v.BlockSize(), Attach: g.URIs(at, v)}
 	if v.Image() == "" && v.DataFrom(0, v.Size()) == v.Size() {
 		return hostconfig.AttachEmptyVolume(v.Name(), volume, rules), nil
 	}

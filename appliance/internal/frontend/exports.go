@@ -28,7 +28,8 @@ type exports struct {
 var _ nbd.Exports = exports{}
 
 // Export implements nbd.Exports.
-func (e exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
+func (e exports) Export(export string) (target.Device, nbd.ExportInfo, error) {
+	name, _ := targetname.ParseExport(export) // attachNBD checks the generation
 	d, err := e.devices.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", nbd.ErrUnknownExport, err)
@@ -43,7 +44,7 @@ func (e exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
 	}
 
 	return d, nbd.ExportInfo{
-		Name:        name,
+		Name:        export,
 		Description: description,
 		Owner:       ownerOf(d),
 		Contexts:    contextsOf(e.devices.groups, d),
@@ -142,6 +143,7 @@ var _ iscsi.Targets = (*targets)(nil)
 
 // Target implements iscsi.Targets.
 func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
+	iqn, generation := iscsi.CutGeneration(strings.ToLower(iqn))
 	name, mark, ok := targetname.Parse(iqn)
 	if !ok {
 		return nil, iscsi.TargetInfo{}, iscsi.ErrUnknownTarget
@@ -160,7 +162,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 		return nil, iscsi.TargetInfo{}, fmt.Errorf("%w: %s is another volume now", iscsi.ErrUnknownTarget, name)
 	}
 
-	info := iscsi.TargetInfo{IQN: targetname.IQN(name, owner), Alias: name, Owner: owner}
+	info := iscsi.TargetInfo{IQN: targetname.IQN(name, owner), Alias: name, Owner: owner, Generation: generation}
 	info.Access = iscsiAccess(t.access.Rules(info.Owner))
 
 	switch d := d.(type) {
@@ -202,7 +204,8 @@ func (t *targets) device(name string) (target.Device, error) {
 	return p, nil
 }
 
-// List implements iscsi.Targets. It leaves out outdated volumes.
+// List implements iscsi.Targets. It leaves out outdated volumes. The names have no generation,
+// because a stale host may log in to every target that it discovers.
 func (t *targets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
 	for _, v := range t.devices.groups.Volumes() {

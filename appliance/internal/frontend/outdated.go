@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -38,13 +37,4 @@ func (x devices) unsent(volume string) (target.Device, error) {
 	// content.
 	sum := sha256.Sum256(fmt.Appendf(nil, "unsent %s %s %d", v.ID(), g.Shared.GatewayID, g.Opened.UnixNano()))
 	return outdatedVolume{Device: v, handle: v.Handle(), id: ident.UUID(sum[:])}, nil
-}
-
-// isOutdated reports whether an export is a volume that may have newer content elsewhere.
-func (g *admission) isOutdated(export string) bool {
-	if !g.proc.HasGateway() || strings.Contains(export, "@") {
-		return false
-	}
-	_, v, err := g.groups.LookUp(export)
-	return err == nil && v.Handle().Outdated()
 }

@@ -255,9 +255,6 @@ func (gw *Gateway) incomingVolumes(home *group.Home, from ident.GroupID) (volume
 		if err != nil {
 			return nil, err
 		}
-		if err := gw.shared.Access.CheckNoHosts(id); err != nil { // of an earlier copy that was deleted with its group
-			return nil, err
-		}
 
 		volumes = append(volumes, group.RecordedVolume{ID: id, Name: v.GetName()})
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // noteArrival runs once for each decision. It drops the SCSI reservations, because hosts may have
-// replaced them at another gateway.
+// replaced them at another gateway. After a restore, the hosts that never logged out are stale.
 func (g *Group) noteArrival() error {
 	f := g.Record.Get()
 	returns := f.Act == ActNone && f.ReadOnly != nil && g.act(f) == replicate.Takeover // through the setting takeover, without a decision
@@ -26,6 +26,12 @@ func (g *Group) noteArrival() error {
 	}
 
 	restored := f.Act == ActRestored || f.overwritesFromDisks()
+	if restored {
+		if err := g.Shared.Access.MarkStale(g.VolumeIDs()...); err != nil {
+			return err
+		}
+	}
+
 	return g.Record.Change(func(f *Record) {
 		a := &f.Arrival
 		a.Noted, a.Due = true, true

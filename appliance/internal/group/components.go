@@ -59,6 +59,7 @@ func (g *Group) connectSettings() {
 	g.settingsLoader = settings.NewLoader(group, settings.LoaderOptions{
 		Arrival:        func() settings.Arrival { return g.Record.Get().Arrival },
 		Adopt:          g.adoptSettings,
+		InheritHosts:   g.inheritHosts,
 		HadVolume:      g.Home.Had,
 		NamesElsewhere: func() []string { return g.Shared.Owner.NamesInUse(g.Home) },
 		Loaded:         g.noteSettingsLoaded,
@@ -68,7 +69,7 @@ func (g *Group) connectSettings() {
 	// finds them.
 	g.AccessSender = settings.NewSender(group, g.settingsLoader, settings.SenderOptions{
 		Snapshot:  func() settings.Snapshot { return g.settings() },
-		Changes:   func() uint64 { return g.Record.changes.Load() + g.Shared.File.changes.Load() },
+		Changes:   g.settingsChanges,
 		Recorded:  g.Home.recordedVolumes,
 		Term:      g.currentTerm,
 		LastTerm:  g.lastTerm,

@@ -57,6 +57,7 @@ type Group struct {
 	checks    *checks
 	machine   machineHistory
 	scrambled scrambleCounts
+	lastWrite atomic.Uint64 // see AnnounceLastWrite; 0 unless it is in effect
 
 	operations      []Operation
 	cutoverTo       atomic.Pointer[Destination] // nil unless the latest migration is done
@@ -145,6 +146,11 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	g.fenceIfReadOnly()
 
 	if g.Proc.Config.Replication {
+		g.closing.Add("list of hosts", func() error {
+			g.sendHostLists(context.Background())
+			return nil
+		})
+
 		g.Path.SetRepairSource(g.readFromProvider)
 		if err := g.startShipper(); err != nil {
 			return err

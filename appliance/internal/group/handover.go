@@ -116,6 +116,7 @@ func (h *handovers) release() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.held = false
+	h.g.RetractLastWrite()
 	h.g.Path.Release()
 }
 
@@ -214,6 +215,10 @@ func (h *handovers) commitAll(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, holdMax)
 	defer cancel()
 
-	_, err := g.SealAndCommit(ctx)
-	return err
+	if _, err := g.SealAndCommit(ctx); err != nil {
+		return err
+	}
+
+	g.AnnounceLastWrite(ctx)
+	return nil
 }

@@ -48,7 +48,7 @@ func (s *groupStatus) health() api.Health {
 		return h
 	}
 	if s.group.Shipper == nil {
-		return api.Health{State: api.HealthOK}
+		return s.group.staleHostsHealth()
 	}
 	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK {
 		return h
@@ -135,7 +135,7 @@ func (s *groupStatus) health() api.Health {
 		}
 	}
 
-	return api.Health{State: api.HealthOK}
+	return s.group.staleHostsHealth()
 }
 
 const syncDegraded = "flushes are acknowledged before they are committed, although the group is in sync mode"

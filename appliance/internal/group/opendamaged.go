@@ -26,6 +26,11 @@ func (g *Home) OpenPath() (path *intercept.Group, err error) {
 	if opt.AcceptLoss, err = daemon.Exists(marker); err != nil {
 		return nil, err
 	}
+	if opt.AcceptLoss {
+		if err := g.Shared.Access.MarkStale(g.VolumeIDs()...); err != nil {
+			return nil, err
+		}
+	}
 	if path, err = intercept.Open(dir, opt); errors.Is(err, intercept.ErrNotGroup) {
 		path, err = g.createPath()
 	}
@@ -94,7 +99,12 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	if g.Proc.Role == api.RoleGateway {
 		table.Gateway = g.Proc.CertName
 	}
+
+	table.OutsideCopy = outsideHostList(g.Proc.Config.Data)
 	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
+		return nil, err
+	}
+	if err := g.markStaleIfForced(table); err != nil {
 		return nil, err
 	}
 

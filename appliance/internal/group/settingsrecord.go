@@ -12,6 +12,7 @@ import (
 	"reflect"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/group/disks"
 	"github.com/weirstor/weir/appliance/internal/group/settings"
 	"github.com/weirstor/weir/classify/engine"
@@ -32,6 +33,9 @@ type groupSettings struct {
 	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"`
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`
+
+	Hosts     map[string]access.HostList `json:"hosts,omitempty"`      // by volume name
+	LastWrite ident.Seq                  `json:"last_write,omitempty"` // see Group.AnnounceLastWrite
 
 	// Inherited means that the sender began with its predecessor's settings. Only then has an
 	// absent setting been removed.
@@ -55,6 +59,8 @@ func (g *Group) settings() groupSettings {
 		Sensitivity: withEntries(nil, file.Sensitivity, volumes),
 		Writes:      withEntries(nil, file.Writes, volumes),
 		Modes:       withEntries(nil, file.Modes, volumes),
+		Hosts:       g.hostLists(),
+		LastWrite:   ident.Seq(g.lastWrite.Load()),
 	}
 
 	s.Standby.HadDisk = false // the disks belong to a site
@@ -70,6 +76,12 @@ func (g *Group) settings() groupSettings {
 	}
 
 	return s
+}
+
+// settingsChanges changes whenever the result of settings may have changed.
+func (g *Group) settingsChanges() uint64 {
+	counted := g.Record.changes.Load() + g.Shared.File.changes.Load() + g.Shared.Access.HostChanges()
+	return counted<<1 | min(g.lastWrite.Load(), 1)
 }
 
 // withEntries returns a copy of m with the entries that from has for the volumes.

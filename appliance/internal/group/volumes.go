@@ -40,9 +40,15 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 		}
 
 		out.Disconnected = g.Shared.Access.Disconnected(v.ID().UUID)
-		out.Attach = targetname.Attach(addresses, v.Name(), v.ID().UUID)
+		out.Attach = g.URIs(addresses, v)
 		return out
 	}
+}
+
+// URIs returns the URIs under which every host may attach a volume, even a stale one.
+func (g *Group) URIs(at api.Addresses, v *intercept.Volume) api.Attach {
+	id := v.ID().UUID
+	return targetname.AttachGeneration(at, v.Name(), id, g.Shared.Access.Generation(id, v.Name()))
 }
 
 // Hosts lists the hosts that may have cached data of the group's volumes.

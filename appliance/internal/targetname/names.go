@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -100,13 +101,41 @@ func isMark(s string) bool {
 // Matches reports whether a target name with the ID part mark can refer to volume.
 func Matches(mark string, volume ident.UUID) bool { return mark == "" || mark == markOf(volume) }
 
-// Attach returns the URIs at which a host reaches an export. id is the ID of the export's volume.
-func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
+// generationMark precedes the generation in the name of an NBD export. Volume names cannot contain
+// it.
+const generationMark = "+"
+
+// exportName returns the NBD export of a volume in a generation; see package access.
+func exportName(volume string, generation int) string {
+	if generation == 0 {
+		return volume
+	}
+	return volume + generationMark + strconv.Itoa(generation)
+}
+
+// ParseExport returns the device that an NBD export names, and the generation in that name. Points
+// and clones have none.
+func ParseExport(export string) (device string, generation int) {
+	volume, number, _ := strings.Cut(export, generationMark)
+	n, err := strconv.ParseUint(number, 10, 31)
+	if err != nil || strings.Contains(volume, "@") || exportName(volume, int(n)) != export {
+		return export, 0
+	}
+	return volume, int(n)
+}
+
+// Attach returns the URIs at which a host reaches a point or a clone. id is the ID of its volume.
+func Attach(a api.Addresses, device string, id ident.UUID) api.Attach {
+	return AttachGeneration(a, device, id, 0)
+}
+
+// AttachGeneration returns the URIs at which a host reaches a volume in a generation.
+func AttachGeneration(a api.Addresses, volume string, id ident.UUID, generation int) api.Attach {
 	var out api.Attach
 	scheme := a.NBDScheme()
 	first, _, _ := strings.Cut(a.NBDListeners, ",")
 	socket, isUnix := strings.CutPrefix(first, "unix:")
-	export := url.PathEscape(volume) // at a node, the name comes from a gateway, and must not select another socket or export
+	export := url.PathEscape(exportName(volume, generation)) // at a node, the name comes from a gateway, and must not select another socket or export
 	switch {
 	case a.NBD != "":
 		out.NBD = scheme + "://" + reachable(a.NBD) + "/" + export
@@ -115,7 +144,7 @@ func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	}
 
 	if a.ISCSI != "" {
-		out.ISCSI = "iscsi://" + reachable(a.ISCSI) + "/" + IQN(volume, id) + "/0"
+		out.ISCSI = "iscsi://" + reachable(a.ISCSI) + "/" + iscsi.WithGeneration(IQN(volume, id), generation) + "/0"
 	}
 	return out
 }

@@ -75,7 +75,7 @@ func (s *Service) remove(ctx context.Context, name string, drop bool) (*group.Gr
 		g.Event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}
 
-	_, _ = g.Shared.Access.Forget(v.Name(), "") // the table reports a failure, and retries
+	_ = g.Shared.Access.MarkStale(v.ID().UUID) // the table reports a failure, and retries
 	if err := g.Shared.ForgetVolumeSettings(id); err != nil {
 		g.Event("warning", "volume.choices", fmt.Sprintf("the settings of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}

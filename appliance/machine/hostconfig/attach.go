@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -46,11 +47,12 @@ func AttachWritableClone(export, targetSuffix string, v api.Volume, access api.A
 }
 
 func (a *attachment) pointInstructions(targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
-	iscsi := v.Attach.ISCSI
-	if iscsi != "" {
-		iscsi = strings.TrimSuffix(iscsi, "/0") + targetSuffix + "/0"
+	target := v.Attach.ISCSI
+	if target != "" {
+		target, _ = iscsi.CutGeneration(strings.TrimSuffix(target, "/0"))
+		target += targetSuffix + "/0"
 	}
-	return a.instructions(withExport(v.Attach.NBD, a.export), iscsi, access)
+	return a.instructions(withExport(v.Attach.NBD, a.export), target, access)
 }
 
 func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.AttachSteps {
@@ -89,6 +91,15 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.Atta
 	}
 
 	return in
+}
+
+// ExportOf returns the export in an NBD URI, which may have a generation after the volume's name.
+func ExportOf(uri string) string {
+	u, err := url.Parse(uri)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimPrefix(u.Path, "/")
 }
 
 // withExport returns an NBD URI for another export of the same server.
@@ -147,7 +158,7 @@ func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
 	if tls {
 		return append(out, api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD: the kernel's client has no TLS, which this server requires; use iSCSI"})
 	}
-	return append(out, a.linuxOverNBD(frontend))
+	return append(out, a.linuxOverNBD(frontend, ExportOf(uri)))
 }
 
 // qemu returns the QEMU options. With them, requests wait while the gateway restarts.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/recipe"
+	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -64,6 +65,15 @@ func secretFromFile(user string) string {
 	return `"$(LC_ALL=C tr -cd ' -~' < ` + shell.Word(user+".secret") + `)"`
 }
 
+// generationNote precedes commands that remove a target by its exact name, if the host may know the
+// target under another generation. list is the command that shows the host's targets.
+func (a *attachment) generationNote(iqn, list string) []string {
+	if _, generation := iscsi.CutGeneration(iqn); generation == 0 && !a.elsewhere {
+		return nil
+	}
+	return []string{"# If " + list + " shows the target with another ending " + iscsi.GenerationMark + "N, or with none, use that name in the next commands."}
+}
+
 func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 	name := shell.PowerShell(iqn)
 	sessions := "Get-IscsiSession | Where-Object TargetNodeAddress -eq " + name
@@ -91,6 +101,8 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		"Disconnect-IscsiTarget -NodeAddress " + name + " -Confirm:$false",
 		"iscsicli RemoveTarget " + name,
 	}
+
+	r.Detach = append(a.generationNote(iqn, "Get-IscsiTarget"), r.Detach...)
 
 	connect := "Connect-IscsiTarget -NodeAddress " + name + fmt.Sprintf(" -IsPersistent $%t", !a.isPoint)
 	if a.user != "" {
@@ -125,6 +137,8 @@ func (a *attachment) esxi(iqn string, u *url.URL) api.AttachRecipe {
 	r.SaveSecret = a.saveSecret()
 	r.Lines = append(recipe.Preparation(recipe.ESXi), "esxcli iscsi adapter discovery statictarget add"+target)
 	r.Detach = []string{"# First stop the VMs on the datastore, and unmount it."}
+
+	r.Detach = append(r.Detach, a.generationNote(iqn, "esxcli iscsi adapter target list")...)
 
 	removed := target
 	if a.elsewhere {

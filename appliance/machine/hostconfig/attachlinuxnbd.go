@@ -15,8 +15,8 @@ import (
 var notInUnitName = regexp.MustCompile(`[^A-Za-z0-9_.@-]`)
 
 // linuxOverNBD returns the recipe for the package's unit weir-attach@.service. gateway is HOST:PORT
-// or unix:/PATH.
-func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
+// or unix:/PATH. The unit and the paths keep their names when export gets another generation.
+func (a *attachment) linuxOverNBD(gateway, export string) api.AttachRecipe {
 	name := notInUnitName.ReplaceAllString(a.export, "_")
 	unit := "weir-attach@" + name
 	settings := "/etc/weir/attach-" + name + ".conf"
@@ -24,7 +24,7 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	dir := "/mnt/" + name
 
 	r := api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD, with Weir's package installed, as root; the disk is " + disk}
-	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+a.export, "GATEWAY="+gateway) + " > " + settings}
+	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+export, "GATEWAY="+gateway) + " > " + settings}
 	r.Detach = a.detachLinuxNBD(name)
 	start := []string{
 		"# The last command waits for the gateway. If it does not return, this shows why in another terminal:",

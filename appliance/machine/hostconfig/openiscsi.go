@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/recipe"
+	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -21,7 +22,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		SaveSecret: a.saveSecret(),
 	}
 
-	r.Lines = append(recipe.Preparation(recipe.LinuxISCSI), node+",1 -o new")
+	r.Lines = append(recipe.Preparation(recipe.LinuxISCSI), newNode(iqn, node)...)
 	set := func(key, value string) {
 		r.Lines = append(r.Lines, node+" -o update -n node."+key+" -v "+value)
 	}
@@ -53,6 +54,29 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	return r
 }
 
+// anyGeneration is a regular expression for the end of a target name in any generation.
+const anyGeneration = "(" + iscsi.GenerationMark + "[0-9]+)?"
+
+// newNode returns the commands that create the record of a target.
+//
+// A host that still has the volume under an earlier generation gets no record, and so no login.
+// multipathd would add the new path to the old map, under its old cache. A line in /etc/fstab stays
+// valid, except for the name of its unit.
+func newNode(iqn, node string) []string {
+	create := node + ",1 -o new"
+	base, generation := iscsi.CutGeneration(iqn)
+	if generation == 0 {
+		return []string{create}
+	}
+
+	earlier := "iscsiadm -m node 2>/dev/null | grep -E " + shell.Word(base+anyGeneration+"$") + " | grep -v " + shell.Word(iqn+"$")
+	rename := "s/" + loginUnitOf(base+anyGeneration) + "/" + loginUnitOf(iqn) + "/"
+	return []string{
+		"if " + earlier + `; then echo "Remove this old attachment first, with the steps for --replace." >&2; false; else ` + create + "; fi",
+		"[ ! -e /etc/fstab ] || sed -i -E " + shell.Word(rename) + " /etc/fstab",
+	}
+}
+
 // detachOpenISCSI returns the commands that detach a target, with or without dm-multipath. They
 // must handle both, because the gateway cannot know whether multipathd has taken the disk.
 //
@@ -62,7 +86,8 @@ func (a *attachment) detachOpenISCSI(iqn string) []string {
 	const paths = `/dev/disk/by-path/*-iscsi-"$target"-lun-0`
 	const removeMap = `{ [ -z "$map" ] || multipath -R 5 -f "$map"; }`
 	findMap := []string{
-		"dir=$1 target=$2 map=",
+		"dir=$1 map=",
+		`target=$(iscsiadm -m node 2>/dev/null | grep -m 1 -oE "$2` + anyGeneration + `\$" || echo "$2")`,
 		"device=$(realpath " + paths + " 2>/dev/null | head -n 1)",
 		`for holder in /sys/block/"${device##*/}"/holders/*/dm; do`,
 		`  if grep -qs ^mpath- "$holder/uuid"; then map=$(cat "$holder/name"); fi`,
@@ -70,7 +95,8 @@ func (a *attachment) detachOpenISCSI(iqn string) []string {
 	}
 
 	logout := []string{`iscsiadm -m node -T "$target" --logout`, `iscsiadm -m node -T "$target" -o delete`}
-	arguments := []string{"/mnt/" + a.export, iqn}
+	base, _ := iscsi.CutGeneration(iqn) // the host may use an earlier generation
+	arguments := []string{"/mnt/" + a.export, base}
 	if !a.outdated {
 		release := append(a.unmount(), isNotMounted(paths), removeMap)
 		detach := slices.Concat(stopLoginUnit(), logout, a.removeFstabEntry())

@@ -36,6 +36,9 @@ func (m *Machine) View() View {
 	return v
 }
 
+// MayLackWrites reports whether the partner is known to have continued without this copy.
+func (v View) MayLackWrites() bool { return v.State == Stale || v.State == Diverged }
+
 // Text returns the reason and the advice as sentences.
 func (v View) Text() string {
 	if v.Advice == "" {

@@ -37,6 +37,7 @@ type Arrival struct {
 type LoaderOptions struct {
 	Arrival        func() Arrival
 	Adopt          func(encoded []byte) error // stores and applies a Snapshot from another gateway
+	InheritHosts   func(encoded []byte) error // stores the hosts in such a Snapshot
 	HadVolume      func(id string) bool       // reports whether the volume is or was in the group
 	NamesElsewhere func() []string            // returns the names of the volumes of the gateway's other groups
 
@@ -119,6 +120,13 @@ func (l *Loader) load(ctx context.Context) error {
 	// the standby site.
 	if len(stored.GetSettings()) > 0 && !ownAreNewer && !describe.HasProtector(seen) {
 		if err := l.opt.Adopt(stored.GetSettings()); err != nil {
+			return err
+		}
+	}
+
+	// Even the gateway's own copy may list hosts that a restored data directory does not know.
+	if len(stored.GetSettings()) > 0 && (!ownAreNewer || a.Restored) {
+		if err := l.opt.InheritHosts(stored.GetSettings()); err != nil {
 			return err
 		}
 	}

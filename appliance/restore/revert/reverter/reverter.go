@@ -167,7 +167,16 @@ func (r *Reverter) note(rec record) {
 // finish applies a record whose span is open, and lets hosts attach again. Only Close interrupts
 // it, because the volumes are unusable until it is done.
 func (r *Reverter) finish(rec record, report func(api.Progress)) error {
+	var volumes []ident.UUID
+	for _, v := range rec.Volumes {
+		volumes = append(volumes, v.UUID)
+	}
+
 	r.note(rec) // before store, which may have taken effect even if it fails
+	if err := r.opt.Access.MarkStale(volumes...); err != nil {
+		return r.stop(rec, err)
+	}
+
 	err := rec.store(r.opt.Files, r.opt.Dir)
 	if err == nil {
 		err = r.apply(rec, report)

@@ -40,8 +40,8 @@ func FailbackCommand() *cobra.Command {
 			"the differences while the machines run, shuts them down, and starts them at home. The command returns when the failback has\n" +
 			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.\n\n" +
 			"GATEWAY returns all attached volumes of that home gateway. MACHINE may also be a volume, a group or a plan. Attached volumes\n" +
-			"return as soon as their hosts have detached at both sites. The authorization lists the hosts that never logged out at home,\n" +
-			"and confirms that they have removed their old attachments.",
+			"return as soon as their hosts have detached at both sites. A host that never logged out at home is refused afterwards,\n" +
+			"until it is attached again.",
 		Example: "  weir failback --plan shop\n" +
 			"  weir failback --plan shop --status\n" +
 			"  weir failback web --to gw3\n" +

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/machine/attach"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -122,8 +123,15 @@ func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (er
 				return err
 			}
 
-			f.Export, err = lookup.Export(c, d, volume)
-			return err
+			if f.Export, err = lookup.Export(c, d, volume); err != nil {
+				return err
+			}
+
+			// A new device has nothing cached, so it uses the name that admits a stale host too.
+			if v, err := d.Volume(c.Context(), f.Export); err == nil && v.Attach.NBD != "" {
+				f.Export = hostconfig.ExportOf(v.Attach.NBD)
+			}
+			return nil
 		})
 		if err != nil {
 			return err

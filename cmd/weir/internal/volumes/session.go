@@ -82,9 +82,9 @@ func forgetHostsCommand(r *cli.Remote) *cobra.Command {
 	var in api.ForgetHostsRequest
 	c := cli.FromCall(r, calls.ForgetHosts, &in, showForgotten, &cobra.Command{
 		Use: "forget",
-		Long: "A host that was disconnected without a logout can reconnect by itself, with its cached data. Weir therefore refuses to\n" +
-			"revert, restore or fail back its volume. Run this command only when the host is off, has been restarted, or has unmounted\n" +
-			"the volume. Otherwise the host can damage the new content.",
+		Long: "A host that was disconnected without a logout can reconnect by itself, with its cached data. After a revert, a restore or\n" +
+			"a failback, Weir therefore refuses it until it is attached again. This command removes a host that is gone for good from\n" +
+			"that record. A host that still has the volume mounted could damage the new content afterwards.",
 		Example:     "  weir session forget web",
 		Annotations: cli.Properties{Target: cli.TheGateway, Destructive: true}.Annotations(),
 	})
