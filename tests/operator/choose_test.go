@@ -183,6 +183,7 @@ func (c *chooser) volumeCommands(s *state, at target) []alternative {
 		{1, setWrites(gw, volume, pick(c, []string{api.WritesCached, api.WritesStable, "never"}))},
 		{1, setAccess(gw, volume)},
 		{1, forgetHosts(gw, volume)},
+		{writable * 4, loseHost(gw, volume)},
 		{1, addSeed(node, c.newFile())},
 		{writable * when(hasDisk, 1, 6), addDisk(gw, volume, file, pick(c, []string{"refuse", "resync"}))},
 		{4, detachDisk(pick(c, []string{gw, node}), pick(c, attached))},

@@ -10,6 +10,7 @@
 //   - No acknowledged write, volume or snapshot is gone or changed, unless a command names it.
 //   - A locked point stays, with its name, until its lock is shortened at the node.
 //   - A command that succeeds has done what it says. For example, the disks of a cutover hold every acknowledged write.
+//   - A host that never logged out is refused, or finds no older content than it has cached.
 //   - At most one site accepts a group's writes.
 //   - If the status of either site is ok, a failover would yield every volume with its content.
 //

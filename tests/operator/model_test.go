@@ -138,6 +138,10 @@ func (m *model) run(ctx context.Context, s step) ([]result, error) {
 		}
 	}
 
+	if err := m.w.checkLostHosts(ctx, scope); err != nil {
+		return results, err
+	}
+
 	if m.unsettled = nil; !certain {
 		m.unsettled = s.commands
 	}

@@ -36,6 +36,7 @@ type world struct {
 	daemons map[string]*harness.Daemon
 
 	scheduled sync.Map // has GATEWAY/GROUP for each group that may have a schedule
+	lost      lostHosts
 }
 
 func (w *world) start(ctx context.Context) (err error) {
@@ -63,7 +64,7 @@ func (w *world) start(ctx context.Context) (err error) {
 
 	const free = "127.0.0.1:0"
 	for _, name := range append([]string{node}, gateways...) {
-		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", "off", "--epoch", "20ms", "--log-budget", "256M"}
+		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", free, "--epoch", "20ms", "--log-budget", "256M"}
 		if name == node {
 			role, args = certs.Node, []string{"provider", "--bootstrap", "--listen", listen, "--serve-nbd", free, "--keep-last", "3", "--disk-places", w.dir}
 		}
