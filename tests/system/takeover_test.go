@@ -92,6 +92,9 @@ func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []st
 	if err != nil && strings.Contains(err.Error(), "is outdated") { // the test has been a host of the volume
 		return
 	}
+	if err != nil && strings.Contains(err.Error(), "is new and empty") { // the gateway has lost its data directory
+		return
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
