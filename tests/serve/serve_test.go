@@ -1,11 +1,14 @@
 package serve
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +84,23 @@ func TestServeAfterPlainFailover(t *testing.T) {
 	s.holds(uris["ds"], 3)
 }
 
+// limitSecondGateway restarts gw2 with a bandwidth limit, and behind a relay, because the limit
+// would not apply to a node on the same computer.
+func (s *sites) limitSecondGateway(schedule string) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	s.must(err)
+	relay := harness.NewProxy(listener, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", s.provider)
+	})
+	s.Cleanup(func() { _ = relay.Close() })
+
+	s.must(s.gw2.Stop())
+	spec := s.gw2.Spec
+	spec.Args = append(slices.Clone(spec.Args), "--limit", schedule)
+	spec.Args[slices.Index(spec.Args, "--providers")+1] = relay.Addr()
+	s.gw2 = s.start(spec)
+}
+
 // A host's flush in mode sync does not wait for the comparison of the disks, which a bandwidth
 // limit holds up here.
 //
@@ -89,7 +109,7 @@ func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
 	s := newSites(t)
 	s.joinSite()
 	s.weir(s.gw1, "group mode sync")
-	s.weir(s.gw1, "group limit 512kbit")
+	s.limitSecondGateway("512kbit")
 	s.write(s.gw1, "ds", 2)
 	s.loseHome()
 	s.weir(s.p1, "failover gw1")
@@ -101,7 +121,7 @@ func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
 	s.run("qemu-io", "-f", "raw", s.uri(s.gw2, "ds"), "-c", "write -P 3 0 1M", "-c", "flush")
 	s.shows(s.gw2, "status", "flushes are acknowledged before they are committed")
 
-	s.weir(s.gw2, "group limit unlimited gw1-main")
+	s.weir(s.gw2, "group limit unlimited --all")
 	testenv.Until(t, "flushes wait without a limit again", func() bool {
 		s.write(s.gw2, "ds", 4)
 		st, err := s.gw2.Client.Status(t.Context())

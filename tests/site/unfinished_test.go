@@ -55,11 +55,11 @@ func loseSiteInFirstSync(t *testing.T, l *lab) {
 
 	s.weir(s.serving, s.printed(status, "weir verify")...)
 	s.expectAt(s.standby.gateway)
-	s.weir(s.serving, "group", "limit", "unlimited", s.localName("main"))
 	s.change()
 	s.commit()
 
 	s.boot(sanGateway)
+	s.repeat(sanGateway, "group", "limit", "unlimited", "main")
 	s.failBackVolumes()
 	s.expectAt(sanGateway)
 	s.repeat(sanGateway, "wait", archive.name)

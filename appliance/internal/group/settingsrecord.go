@@ -118,14 +118,14 @@ func decodeSettings(b []byte) (s groupSettings, err error) {
 	return s, err
 }
 
-// applyTo copies the settings of the whole group into its record.
+// applyTo copies the settings of the whole group into its record. The bandwidth limit is left out,
+// because it describes the link of the other gateway.
 func (s groupSettings) applyTo(f *Record) {
 	valid := s.Portable.Record()
 	if s.Inherited {
 		f.Schedules = nil
 		f.Expiries = nil
 		f.Retained = nil
-		f.Limit = nil
 		f.Throttle = false
 	}
 
@@ -143,7 +143,6 @@ func (s groupSettings) applyTo(f *Record) {
 	}
 
 	f.Sync = cmp.Or(s.Sync, f.Sync)
-	f.Limit = cmp.Or(valid.Limit, f.Limit)
 	f.Objective = cmp.Or(valid.Objective, f.Objective)
 	f.Weight = cmp.Or(valid.Weight, f.Weight)
 	f.Throttle = s.Throttle || f.Throttle

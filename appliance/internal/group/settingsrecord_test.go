@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// All settings arrive, and only a gateway that had received them can remove them.
+// All settings but the bandwidth limit arrive, and only a gateway that had received them can remove them.
 func TestSettingsApply(t *testing.T) {
 	f := Record{
 		Schedules: []Schedule{{Name: "hourly"}},
@@ -44,7 +44,8 @@ func TestSettingsApply(t *testing.T) {
 	}
 
 	s, err := decodeSettings(b)
-	var got Record
+	f.Limit = &settings.Limit{Schedule: "5Mbit"} // of the receiving gateway
+	got := Record{Values: settings.Values{Limit: f.Limit}}
 	s.applyTo(&got)
 	groupSettings{}.applyTo(&got)
 
@@ -53,7 +54,7 @@ func TestSettingsApply(t *testing.T) {
 	}
 
 	groupSettings{Inherited: true}.applyTo(&got)
-	if got.Schedules != nil || got.Expiries != nil || got.Limit != nil || got.Throttle {
+	if got.Schedules != nil || got.Expiries != nil || got.Limit != f.Limit || got.Throttle {
 		t.Errorf("removed settings have returned: %+v", got)
 	}
 }
