@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
@@ -17,6 +18,7 @@ import (
 type outbox struct {
 	ctx      context.Context
 	puts     *errgroup.Group
+	inFlight *semaphore.Weighted // bytes
 	send     func(ctx context.Context, p pack.Pack, on DedupChallenge) error
 	stored   func(pack.ID) // is called for each pack that the provider has; may be nil
 	dedup    *epochDedup   // nil: no deduplication
@@ -32,7 +34,7 @@ type outbox struct {
 func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, dedup *epochDedup, s *share) *outbox {
 	o, m := &outbox{share: s, dedup: dedup}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
-	o.puts.SetLimit(s.pool.puts)
+	o.inFlight = semaphore.NewWeighted(int64(s.pool.puts) * pack.MaxBytes)
 
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
@@ -83,6 +85,9 @@ func (o *outbox) put(p pack.Pack) error {
 			on, _ = o.dedup.terms()
 		}
 
+		if o.inFlight.Acquire(o.ctx, int64(k.Size)) != nil {
+			return context.Cause(o.ctx)
+		}
 		end, err := o.share.send(o.ctx, int64(k.Size), !o.begun)
 		if err != nil {
 			return context.Cause(o.ctx)
@@ -90,6 +95,7 @@ func (o *outbox) put(p pack.Pack) error {
 
 		o.begun = true
 		o.puts.Go(func() error {
+			defer o.inFlight.Release(int64(k.Size))
 			defer end()
 			err := o.send(o.ctx, k, on)
 			if err == nil && o.stored != nil {

@@ -30,9 +30,9 @@ const (
 type Pool struct {
 	buffers *fair.Queue // one slot is the memory for one piece
 	workers *fair.Queue // one slot is one CPU
-	link    *fair.Queue // one slot is one pack in flight
+	link    *fair.Queue // one slot is pack.MaxBytes in flight, or the first pack of an epoch
 	width   int         // maximum number of concurrent pieces of one group
-	puts    int         // maximum number of packs in flight, for one group as for all
+	puts    int         // the bytes in flight as a number of the largest packs, for one group as for all
 	indexes *indexBudget
 	load    loadAverage  // of the packaging of all groups
 	running atomic.Int64 // number of running shippers
@@ -55,15 +55,15 @@ func NewPool(opt PoolOptions) *Pool {
 	return &Pool{
 		buffers: fair.NewQueue(pieces, 4*Workers(), 1),
 		workers: fair.NewQueue(Workers(), 1, 1),
-		link:    fair.NewQueue(puts, putsMin, putsMin),
+		link:    fair.NewQueue(puts, putsMin, putsMin).Divide(pack.MaxBytes),
 		puts:    puts,
 		width:   pieces - 1,
 		indexes: newIndexBudget(memory-int64(pieces)*codec.PieceMemory, time.Now),
 	}
 }
 
-// putsInFlight returns the number of packs that may wait for their acknowledgement. It grows with
-// the rate at which the workers can produce them, as far as a quarter of the memory holds them.
+// putsInFlight returns how many of the largest packs may wait for their acknowledgement. It grows
+// with the rate at which the workers can produce them, as far as a quarter of the memory holds them.
 func putsInFlight(workers int, memory int64) int {
 	return max(putsMin, min(2*workers, int(memory/4/pack.MaxBytes)))
 }

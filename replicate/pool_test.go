@@ -83,6 +83,54 @@ func TestLinkIsShared(t *testing.T) {
 	}
 }
 
+// Small packs fill a long line as large ones do, and a group that takes no link slots holds no more.
+func TestPacksInFlightAreCountedInBytes(t *testing.T) {
+	for _, size := range []uint32{pack.MaxBytes, pack.MaxBytes / 16} {
+		for _, limited := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				pool := NewPool(PoolOptions{})
+				share := newShare(Options{Pool: pool, Limited: func() bool { return limited }}, stages.NewMeter(time.Now))
+				out := newOutbox(ctx, &sender{stuck: true}, ident.GroupID{}, 1, nil, share)
+
+				var inFlight atomic.Int64
+				go func() {
+					for out.put(pack.Pack{Ref: pack.Ref{Size: size}}) == nil {
+						inFlight.Add(int64(size))
+					}
+				}()
+				synctest.Wait()
+				cancel()
+
+				if want := int64(pool.puts) * pack.MaxBytes; inFlight.Load() != want {
+					t.Errorf("packs of %d bytes, limited %v: %d bytes in flight, want %d", size, limited, inFlight.Load(), want)
+				}
+			})
+		}
+	}
+}
+
+func TestPacksAreLargeOnlyIfTheEpochIsSentSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var carried int64 = 1 << 30
+		sizer := packSizer{carried: func() int64 { return carried }}
+		for i, step := range []struct {
+			sent, epoch int64 // bytes in the ten seconds before the epoch, and its own
+			small       bool
+		}{
+			{0, 1 << 20, true}, // no rate is known
+			{600e6, 96 << 20, false},
+			{600e6, 4 << 30, true},
+			{2.5e6, 32 << 20, true},
+		} {
+			time.Sleep(10 * time.Second)
+			if carried += step.sent; sizer.small(step.epoch) != step.small {
+				t.Errorf("step %d: want small packs: %v", i, step.small)
+			}
+		}
+	})
+}
+
 // TestIdleSessionsAreCheckedTogether counts how often 200 groups that fell idle at different times
 // wake the process in a minute.
 func TestIdleSessionsAreCheckedTogether(t *testing.T) {

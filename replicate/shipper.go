@@ -159,6 +159,10 @@ func NewShipper(opt Options) *Shipper {
 	// The encoder copies its options, so they must have the share before it is created.
 	shipper.share = newShare(opt, shipper.stages)
 	shipper.opt.Codec.Crew = shipper.share
+	traced := shipper.opt.Codec
+	if opt.Carried != nil {
+		shipper.opt.Codec.SmallPacks = (&packSizer{carried: opt.Carried}).small
+	}
 
 	// Deduplication and resync commits stay off if the provider does not offer them.
 	if !opt.SendAll {
@@ -174,7 +178,7 @@ func NewShipper(opt Options) *Shipper {
 		calibrate: shipper.calibrate,
 		learn:     shipper.publishMap,
 		settings:  shipper.settings,
-		tracer:    tracer{options: shipper.opt.Codec, interval: opt.Group.EpochInterval()},
+		tracer:    tracer{options: traced, interval: opt.Group.EpochInterval()},
 	}
 
 	shipper.indexer = newIndexer(opt.Group, shipper.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)

@@ -23,6 +23,7 @@ type epoch struct {
 	volumes []ident.VolumeID       // of changes
 	named   []ident.VolumeID       // listed in the first frame: volumes with extents, or all if several pieces must share the numbering
 	pieces  []piece
+	sizes   packSizes
 	trails  map[int][]trail // by index into changes
 	written int64           // bytes written by hosts, including the rest of the burst
 }
@@ -38,6 +39,7 @@ func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
 	if ep.pieces, err = cut(changes, e.pieceSize); err != nil {
 		return nil, err
 	}
+	ep.sizes = e.opt.packSizesFor(ep.pieces)
 
 	for i := range changes {
 		c := &changes[i]
@@ -149,7 +151,7 @@ func (c *collector) take(j *job) error {
 	c.enc.decisions.keep(j.priced)
 
 	for i, p := range j.packs {
-		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= packMin { // only wire packs have an order
+		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= c.sizes.least { // only wire packs have an order
 			if err := c.putSmall(); err != nil {
 				return err
 			}

@@ -15,6 +15,33 @@ import (
 // neighbouring pieces.
 const packMin = 1 << 20
 
+// packSizes bounds the wire packs of an epoch, in bytes. A single frame may exceed most, and so may
+// the raw literals of its last window.
+type packSizes struct {
+	least int // as packMin
+	most  int // of a pack, and of the raw literals of a frame
+}
+
+var (
+	largePacks = packSizes{packMin, pack.MaxBytes}
+	smallPacks = packSizes{frameRaw, 2 * frameRaw}
+)
+
+// smallPacksPiecesMax is the most pieces that an epoch with small packs has. Its commit lists every
+// pack, and must fit in one message.
+const smallPacksPiecesMax = 1024
+
+func (o *Options) packSizesFor(pieces []piece) packSizes {
+	var bytes int64
+	for _, p := range pieces {
+		bytes += p.bytes
+	}
+	if o.SmallPacks != nil && o.SmallPacks(bytes) && len(pieces) <= smallPacksPiecesMax {
+		return smallPacks
+	}
+	return largePacks
+}
+
 // closeFrame verifies the open frame by decoding it, compresses it into the open pack or a new one,
 // and verifies the compressed form too.
 func (j *job) closeFrame() error {
@@ -41,7 +68,7 @@ func (j *job) closeFrame() error {
 	}
 
 	j.recordFrameCost(size, len(j.open)-at)
-	if len(j.open) > pack.MaxBytes {
+	if len(j.open) > j.sizes.most && at > pack.HeaderBytes {
 		j.closePack(j.open[:at])
 		j.open = append(j.open[:pack.HeaderBytes], j.open[at:]...)
 	}
@@ -76,7 +103,7 @@ func (j *job) closePack(b []byte) {
 		return
 	}
 	p := pack.Pack{Bytes: bytes.Clone(b), Lent: j.dedup.closePack()}
-	if len(b) >= packMin {
+	if len(b) >= j.sizes.least {
 		p.Ref = refOf(b)
 		j.addCost(&j.summary, j.largest, pack.HeaderBytes)
 	}

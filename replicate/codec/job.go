@@ -265,7 +265,7 @@ func (j *job) grown(touched int64) error {
 		}
 	}
 
-	raw := len(c[colRaw]) >= frameRaw && len(c[colData])+control < frameRawOnly
+	raw := len(c[colRaw]) >= frameRaw && len(c[colData])+control < frameRawOnly || len(c[colRaw]) >= j.sizes.most
 	if !raw && j.literalBytes() < frameLiterals && control < frameControl && j.touched < frameTouched &&
 		j.results.total-j.before < frameResults {
 		return nil

@@ -33,6 +33,9 @@ type Options struct {
 	// AlwaysBulk acts as if Effort.Bulk were set for every epoch. Tests use it to get bulk packs
 	// without a burst.
 	AlwaysBulk bool
+	// SmallPacks is called at the start of each epoch with the bytes to encode. If it returns true,
+	// wire packs are kept small, so that a broken upload loses little. It may be nil.
+	SmallPacks func(bytes int64) bool
 	// IndexBytes limits the memory of the index, which grows with the indexed content. If it is 0,
 	// the limit is 32 MiB plus a thousandth of the volumes' size, but at most an eighth of the
 	// memory that the process may use. A negative value disables the index.

@@ -64,6 +64,31 @@ func TestPiecesOfEverySize(t *testing.T) {
 	}
 }
 
+// Small packs stay small even if some text keeps each frame from counting as incompressible.
+func TestSmallPacks(t *testing.T) {
+	rnd, v := rand.New(rand.NewPCG(1, 1)), volumeID(1)
+	old, now := make([]byte, 5<<20), make([]byte, 5<<20)
+	fill(rnd, now)
+	for off := 0; off < len(now); off += 256 << 10 {
+		text(rnd, now[off:][:16<<10])
+	}
+
+	size := int64(len(now))
+	e := NewEncoder(Options{SmallPacks: func(bytes int64) bool { return bytes == size }})
+	_, packs := encodeAll(t, e, []VolumeChange{{
+		Volume: v, Size: size, Old: memView(old), New: memView(now), State: stateOf(v, old), Extents: []Extent{{Len: size}},
+	}})
+
+	if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: size}); !bytes.Equal(got[v], now) {
+		t.Error("the packs do not decode to the new content")
+	}
+	for i, p := range packs {
+		if len(p) > smallPacks.most*3/2 {
+			t.Errorf("pack %d has %d bytes", i, len(p))
+		}
+	}
+}
+
 func TestFileIsNotCut(t *testing.T) {
 	b := make([]byte, 100*blockSize)
 	fill(rand.New(rand.NewPCG(1, 1)), b)

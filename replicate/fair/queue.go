@@ -12,6 +12,7 @@ const importantGain = 32
 // Queue grants a fixed number of concurrent turns. It is safe for concurrent use.
 type Queue struct {
 	turns, spare, reserve int
+	turnCost              int64 // see Divide; 0: every turn is whole
 
 	mu      sync.Mutex // guards the fields below and all Shares
 	held    []*waiter  // the turns in use
@@ -32,6 +33,7 @@ type waiter struct {
 	share   *Share
 	cost    int64
 	brief   bool
+	part    float64 // of a whole turn
 	granted chan struct{}
 
 	favoured bool // the turn was granted as important work
@@ -42,6 +44,13 @@ type waiter struct {
 // have reserve turns, however many bulk data holds.
 func NewQueue(turns, spare, reserve int) *Queue {
 	return &Queue{turns: turns, spare: spare, reserve: reserve}
+}
+
+// Divide makes long work that costs less than turnCost take only that part of a turn, so that the
+// Queue bounds the total cost instead of the number. It returns q, which must not be in use yet.
+func (q *Queue) Divide(turnCost int64) *Queue {
+	q.turnCost = turnCost
+	return q
 }
 
 // Share returns a new Share with weight 1.
@@ -110,7 +119,11 @@ func (q *Queue) bulkWeightLocked() (weight float64) {
 // Take waits for a turn. Calling end finishes the turn, and may be done more than once. The only
 // errors are those of ctx.
 func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), err error) {
-	q, w := s.queue, &waiter{share: s, cost: cost, brief: brief, granted: make(chan struct{})}
+	q, w := s.queue, &waiter{share: s, cost: cost, brief: brief, part: 1, granted: make(chan struct{})}
+	if !brief && cost < q.turnCost {
+		w.part = float64(cost) / float64(q.turnCost)
+	}
+
 	q.mu.Lock()
 	s.clock = max(s.clock, q.now)
 	q.waiting = append(q.waiting, w)
@@ -150,17 +163,17 @@ func (q *Queue) grantLocked() {
 }
 
 // usage counts turns in use.
-type usage struct{ all, long int }
+type usage struct{ all, long float64 }
 
 func (u *usage) add(w *waiter) {
-	u.all++
+	u.all += w.part
 	if !w.brief {
-		u.long++
+		u.long += w.part
 	}
 }
 
 func (q *Queue) fits(w *waiter, u usage) bool {
-	return u.all < q.turns+q.spare && (w.brief || u.long < q.turns)
+	return u.all < float64(q.turns+q.spare) && (w.brief || u.long < float64(q.turns))
 }
 
 // nextLocked returns the index of the waiter to serve next, or -1 if none is eligible. The reserve
@@ -168,11 +181,11 @@ func (q *Queue) fits(w *waiter, u usage) bool {
 // work, whose groups must queue for their weights to have an effect.
 func (q *Queue) nextLocked(bulkWeight float64) int {
 	var total, unreserved usage
-	reserve := q.reserve
+	reserve := float64(q.reserve)
 	for _, w := range q.held {
 		total.add(w)
 		if w.favoured && reserve > 0 {
-			reserve--
+			reserve -= w.part
 		} else {
 			unreserved.add(w)
 		}

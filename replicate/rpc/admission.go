@@ -14,8 +14,9 @@ const (
 	// A request of up to smallBytes is one frame of HTTP/2, and never waits for admission.
 	smallBytes = 16 << 10
 
-	// Requests of up to shortBytes queue only behind each other, and not behind whole packs.
-	shortBytes = 1 << 20
+	// Requests of up to shortBytes queue only behind each other, and not behind the packs of a large
+	// epoch, which are longer even on a slow line.
+	shortBytes = 512 << 10
 
 	// A request is admitted when those before it have at most admissionWindow of sending left, or
 	// admissionBytesMin.
