@@ -217,8 +217,14 @@ func numbers(packs []uint32) []uint32 {
 
 const (
 	// packOrphanAge is how long an unreferenced pack is kept, because a gateway may be about to
-	// commit it. A gateway that takes longer is asked to send the pack again.
+	// commit it.
 	packOrphanAge = time.Hour
+
+	// On a slow link, the packs of one epoch can arrive for days. An upload counts as long once a pack
+	// has waited for 1/longUploadDivisor of the age. While its packs keep arriving, all packs are kept
+	// longUploadAges times as long. A gateway that takes longer is asked to send them again.
+	longUploadDivisor = 60
+	longUploadAges    = 7 * 24
 )
 
 // orphanTracker finds wire packs that no point references: they were never committed, or their
@@ -230,13 +236,14 @@ type orphanTracker struct {
 
 func newOrphanTracker() *orphanTracker { return &orphanTracker{seen: make(map[pack.ID]time.Time)} }
 
-// find returns up to limit packs that have been unreferenced for at least age.
+// find returns up to limit packs that have been unreferenced for at least age, unless they may belong
+// to a long upload.
 func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	next := make(map[pack.ID]time.Time)
-	var old []pack.ID
+	uploading := false
 	for _, ref := range have {
 		if needed(ref.ID) {
 			continue
@@ -246,12 +253,20 @@ func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now tim
 			since = now
 		}
 		next[ref.ID] = since
-		if now.Sub(since) >= age && len(old) < limit {
-			old = append(old, ref.ID)
-		}
+		uploading = uploading || now.Sub(since) > age/longUploadDivisor && now.Sub(since) < age
 	}
 
 	s.seen = next
+	if uploading {
+		age *= longUploadAges
+	}
+
+	var old []pack.ID
+	for _, ref := range have {
+		if since, unreferenced := next[ref.ID]; unreferenced && now.Sub(since) >= age && len(old) < limit {
+			old = append(old, ref.ID)
+		}
+	}
 	return old
 }
 

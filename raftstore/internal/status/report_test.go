@@ -37,3 +37,23 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 		t.Errorf("after two hours %v, want the fourth", got)
 	}
 }
+
+// An epoch that needs a day on the link keeps its first packs. They expire an hour after the last.
+func TestLongUploadKeepsItsPacks(t *testing.T) {
+	s, now := newOrphanTracker(), time.Unix(1000, 0)
+	var refs []pack.Ref
+	find := func(after time.Duration) int {
+		now = now.Add(after)
+		return len(s.find(refs, func(pack.ID) bool { return false }, now, time.Hour, 1000))
+	}
+
+	for i := range 24 * 6 {
+		refs = append(refs, pack.Ref{ID: pack.ID{pack.AlgSHA256, byte(i)}})
+		if n := find(10 * time.Minute); n > 0 {
+			t.Fatalf("%d packs have expired when pack %d arrives", n, i)
+		}
+	}
+	if n := find(time.Hour); n != len(refs) {
+		t.Errorf("%d of %d packs of an abandoned upload have expired", n, len(refs))
+	}
+}
