@@ -145,9 +145,10 @@ type BulkServer interface {
 	FetchPack(context.Context, *FetchPackRequest) (*PackData, error)
 }
 
+// The names of the service and of its calls.
 const (
 	bulkService   = "weir.v1.Bulk"
-	putPackMethod = "/" + bulkService + "/PutPack"
+	PutPackMethod = "/" + bulkService + "/PutPack"
 	fetchMethod   = "/" + bulkService + "/FetchPack"
 )
 
@@ -157,7 +158,7 @@ func RegisterBulkServer(r grpc.ServiceRegistrar, s BulkServer) {
 		ServiceName: bulkService,
 		HandlerType: (*BulkServer)(nil),
 		Methods: []grpc.MethodDesc{
-			{MethodName: "PutPack", Handler: bulkHandler(putPackMethod, BulkServer.PutPack)},
+			{MethodName: "PutPack", Handler: bulkHandler(PutPackMethod, BulkServer.PutPack)},
 			{MethodName: "FetchPack", Handler: bulkHandler(fetchMethod, BulkServer.FetchPack)},
 		},
 		Metadata: "replicate/rpc/bulk.go",
@@ -182,7 +183,7 @@ func bulkHandler[Req, Rep any](method string, call func(BulkServer, context.Cont
 // PutPack calls BulkServer.PutPack over cc.
 func PutPack(ctx context.Context, cc grpc.ClientConnInterface, r *PutPackRequest) (*PutPackReply, error) {
 	out := new(PutPackReply)
-	if err := cc.Invoke(ctx, putPackMethod, r, out); err != nil {
+	if err := cc.Invoke(ctx, PutPackMethod, r, out); err != nil {
 		return nil, FromStatus(err)
 	}
 	return out, nil

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/weirstor/weir/replicate/dial"
+	"github.com/weirstor/weir/target/stall"
 )
 
 const (
@@ -30,6 +31,9 @@ const (
 	// A call waits behind the write buffer, so that of the lane for small calls is short.
 	bufferBytes      = 256 << 10
 	shortBufferBytes = 64 << 10
+
+	// Pings and small calls continue while packs are stuck, so shorter reads and writes are no progress.
+	moveBytesMin = 8 << 10
 )
 
 // dialer opens a connection to HOST:PORT.
@@ -47,18 +51,39 @@ type lane struct {
 
 	conn      atomic.Pointer[laneConn] // nil while the lane is not connected
 	admission admission
+	moves     atomic.Uint64 // reads and writes of at least moveBytesMin
 }
 
 // DialNode returns a connection to the single node at addr, with the codec, limits and liveness
-// check that all connections between gateways and providers use.
+// check that all connections between gateways and providers use. Packs are sent in order, and their
+// calls fail once no pack has moved on the connection for SilenceMax.
 func DialNode(addr string, conf *tls.Config) (*grpc.ClientConn, error) {
-	line := new(Line)
-	l := &lane{laneKey: laneKey{addr: addr}, line: line, node: line.proberOf(addr), dial: dial.TCP}
-	err := l.open(conf)
+	line, traffic := new(Line), new(Traffic)
+	key := laneKey{addr: addr, limit: &traffic.Limit, bulk: true}
+	l := &lane{laneKey: key, line: line, node: line.proberOf(addr), dial: dial.TCP}
+	err := l.open(conf, l.packTransfers(traffic))
 	return l.cc, err
 }
 
-func (l *lane) open(conf *tls.Config) (err error) {
+// packTransfers returns the interceptor for the calls that carry packs between nodes. A node whose
+// disk hangs keeps its connection alive, so these calls need a limit of their own.
+func (l *lane) packTransfers(traffic *Traffic) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		if method != PutPackMethod && method != fetchMethod {
+			return invoke(ctx, method, req, reply, cc, opts...)
+		}
+
+		ctx, timer := stall.WithLimit(ctx, SilenceMax)
+		defer timer.Stop()
+		timer.Watch(l.moves.Load)
+
+		return timer.Explain(traffic.send(ctx, nil, l, messageBytes(req), reply, func() error {
+			return invoke(ctx, method, req, reply, cc, opts...)
+		}))
+	}
+}
+
+func (l *lane) open(conf *tls.Config, interceptors ...grpc.UnaryClientInterceptor) (err error) {
 	writeBuffer := bufferBytes
 	if l.limit != nil && !l.bulk {
 		writeBuffer = shortBufferBytes
@@ -68,6 +93,7 @@ func (l *lane) open(conf *tls.Config) (err error) {
 		grpc.WithTransportCredentials(laneCredentials{credentials.NewTLS(conf), l}),
 		grpc.WithContextDialer(l.openSocket), grpc.WithNoProxy(),
 		grpc.WithUnaryInterceptor((&nodeRelease{node: "the node at " + l.addr}).intercept),
+		grpc.WithChainUnaryInterceptor(interceptors...),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(Codec()),
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
@@ -92,6 +118,12 @@ func (l *lane) openSocket(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTime+handshakeTrips*l.line.RoundTrip())
 	defer cancel()
 	return l.dial(ctx, addr)
+}
+
+func (l *lane) noteMoved(bytes int) {
+	if bytes >= moveBytesMin {
+		l.moves.Add(1)
+	}
 }
 
 // close ends the lane. Calls in flight fail.
@@ -168,6 +200,7 @@ func (c *laneConn) Read(p []byte) (int, error) {
 	}
 
 	c.lane.node.noteHeard()
+	c.lane.noteMoved(n)
 	if c.lane.limit != nil {
 		c.lane.line.received.Add(uint64(n))
 		c.lane.admission.noteRead(n)
@@ -193,6 +226,7 @@ func (c *laneConn) Write(p []byte) (done int, _ error) {
 		// The bytes are counted first, because the reply can end their call before Write returns.
 		c.lane.admission.noteWritten(len(part), time.Now())
 		n, err := c.Conn.Write(part)
+		c.lane.noteMoved(n)
 		done += n
 		if err != nil {
 			return done, err

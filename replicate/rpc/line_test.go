@@ -3,10 +3,12 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/weirstor/weir/replicate/dial"
+	"github.com/weirstor/weir/target/stall"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -163,6 +166,27 @@ func TestUploadFollowsItsGroup(t *testing.T) {
 	_ = closed.Close()
 	if err := <-done; err == nil {
 		t.Error("the upload of a closed client has continued")
+	}
+}
+
+// Between nodes, a pack may take any time while the connection moves packs, and fails when it does
+// not, however many small calls pass.
+func TestPackBetweenNodesLivesWhileItMoves(t *testing.T) {
+	for bytes, want := range map[int]error{16 << 10: nil, 200: stall.ErrStalled} {
+		synctest.Test(t, func(t *testing.T) {
+			l := new(lane)
+			slow := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+				for began := time.Now(); time.Since(began) < time.Hour && ctx.Err() == nil; time.Sleep(time.Second) {
+					l.noteMoved(bytes)
+				}
+				return ctx.Err()
+			}
+
+			err := l.packTransfers(new(Traffic))(t.Context(), PutPackMethod, &PutPackRequest{}, &PutPackReply{}, nil, slow)
+			if !errors.Is(err, want) {
+				t.Errorf("with writes of %d bytes: %v, want %v", bytes, err, want)
+			}
+		})
 	}
 }
 

@@ -26,13 +26,13 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/stall"
 )
 
 const (
 	queryTimeout  = 5 * time.Second
 	lagTimeout    = 10 * time.Second // how long a follower waits to learn of a session that the leader granted
 	packsPerQuery = 1 << 15
-	methodPutPack = "/weir.v1.Bulk/PutPack"
 	freedKey      = "weir-freed" // trailer of a forwarded PutPack: index of the acknowledgement
 	bytesPerPeer  = 64 << 20     // limit of the packs in flight to one replica
 )
@@ -230,7 +230,7 @@ func quorumError(errs []error) error {
 }
 
 // send stores a pack on one replica, and returns the time that the replica's disk took. ctx cancels
-// it only until the transfer starts. After that, only a timeout or closing the node does.
+// it only until the transfer starts. After that, only a stall or closing the node does.
 func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequest) (freed uint64, disk time.Duration, err error) {
 	if to.ID == s.raft.ID() {
 		began := time.Now()
@@ -244,13 +244,11 @@ func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequ
 	}
 	defer release()
 
-	ctx, cancel := context.WithTimeout(s.ctx, store.TransferTimeout)
-	defer cancel()
-
 	var trailer metadata.MD
-	_, err = port.Call(ctx, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
+	transfer := stall.WithListener(s.ctx, func() { stall.Progress(ctx) })
+	_, err = port.Call(transfer, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
 		out := new(rpc.PutPackReply)
-		return out, cc.Invoke(ctx, methodPutPack, r.Forward(), out, grpc.Trailer(&trailer))
+		return out, cc.Invoke(ctx, rpc.PutPackMethod, r.Forward(), out, grpc.Trailer(&trailer))
 	})
 	if err != nil {
 		return 0, 0, err

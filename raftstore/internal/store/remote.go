@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -22,9 +21,6 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
-
-// TransferTimeout limits the transfer of one wire pack between two nodes.
-const TransferTimeout = 30 * time.Second
 
 // RemoteReplicas fetches wire packs and ranges of points that this node lacks from the other
 // replicas of a group.
@@ -208,9 +204,6 @@ func (r *RemoteReplicas) FetchPack(ctx context.Context, group ident.GroupID, id 
 }
 
 func (r *RemoteReplicas) fetchFrom(ctx context.Context, from meta.Node, group ident.GroupID, id pack.ID) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, TransferTimeout)
-	defer cancel()
-
 	d, err := port.Call(ctx, r.peers, from.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PackData, error) {
 		return rpc.FetchPack(ctx, cc, &rpc.FetchPackRequest{Group: group.UUID[:], Id: id[:]})
 	})
