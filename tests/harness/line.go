@@ -27,6 +27,14 @@ type LineShape struct {
 	Queue     time.Duration // a packet that would wait longer is dropped
 	Loss      float64       // the fraction of packets that are lost at random; 1 is an outage
 	MTU       int           // larger packets are dropped without an ICMP message; 0: none is
+
+	Outage, Period time.Duration // nothing passes for Outage in each Period; 0: there are no such outages
+}
+
+// BadLine has delay, loss and short outages. It is fast enough for tests that write much.
+var BadLine = LineShape{
+	Mbit: 100, RoundTrip: 60 * time.Millisecond, Queue: 100 * time.Millisecond, Loss: 0.01,
+	Outage: 2 * time.Second, Period: 17 * time.Second,
 }
 
 // Line is a wide-area line from the hub of a Network to one of its machines. This process carries
@@ -140,7 +148,8 @@ func (l *Line) carry(from, to *os.File, counts *LineCounts, source rand.Source) 
 			shape, now := l.shape.Load(), time.Now()
 			wait := max(0, busyUntil.Sub(now))
 			tooLarge := shape.MTU > 0 && n > shape.MTU
-			if tooLarge || wait > shape.Queue || random.Float64() < shape.Loss {
+			out := shape.Period > 0 && now.Sub(now.Truncate(shape.Period)) < shape.Outage
+			if tooLarge || out || wait > shape.Queue || random.Float64() < shape.Loss {
 				continue
 			}
 

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http/httptrace"
@@ -24,6 +25,9 @@ type requests struct {
 // track returns a context whose HTTP requests r knows about.
 func (r *requests) track(ctx context.Context) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		if secure, ok := got.Conn.(*tls.Conn); ok { // a daemon in another network namespace
+			got.Conn = secure.NetConn()
+		}
 		file, err := got.Conn.(*net.TCPConn).File()
 		if err != nil { // the connection has already ended
 			return

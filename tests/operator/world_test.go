@@ -81,7 +81,7 @@ func (w *world) start(ctx context.Context) (err error) {
 			MayFail: true,
 		}
 
-		d, err := spec.Start(ctx)
+		d, err := acrossLine(spec).Start(ctx)
 		if err != nil {
 			return err
 		}

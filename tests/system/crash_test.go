@@ -55,15 +55,35 @@ func stateOfExports(t *testing.T, h *stamp.History, d *harness.Daemon, suffix st
 // acknowledged ones, and the standby disks catch up (guarantees G1, G2). The volumes alternate
 // between one group and two.
 func TestCrash(t *testing.T) {
-	rng := newRand(t)
-	ctx := testContext(t, 5*time.Minute+time.Duration(*rounds)*15*time.Second)
+	ctx, dir := crashContext(t), t.TempDir()
+	crashRepeatedly(t, ctx, start(t, ctx, upSpec(t, crashFlags(dir)...)), dir)
+}
+
+// The same holds for a gateway whose node is behind a bad line.
+//
+//weir:full-only
+func TestCrashOnABadLine(t *testing.T) {
 	dir := t.TempDir()
+	if r := newLineRig(t, harness.BadLine, 0, append(crashFlags(dir), "--iscsi", "127.0.0.1:0")...); r != nil {
+		crashRepeatedly(t, crashContext(t), r.gateway, dir)
+	}
+}
+
+func crashContext(t *testing.T) context.Context {
+	return testContext(t, 5*time.Minute+time.Duration(*rounds)*15*time.Second)
+}
+
+// crashFlags gives a daemon the crash volumes, with standby disks in dir.
+func crashFlags(dir string) []string {
 	flags := []string{"--epoch", "200ms"}
 	for _, v := range crashVolumes {
 		flags = append(flags, "--volume", v+":32M", "--disk", v+":raw:"+filepath.Join(dir, v))
 	}
+	return flags
+}
 
-	d := start(t, ctx, upSpec(t, flags...))
+func crashRepeatedly(t *testing.T, ctx context.Context, d *harness.Daemon, dir string) {
+	rng := newRand(t)
 	for _, v := range crashVolumes { // both frontends write to each
 		weir(t, ctx, d, "volume", "access", "set", v, "--sharing", "on")
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,6 +24,7 @@ type lineRig struct {
 	ctx     context.Context
 	sites   *cluster
 	line    *harness.Line
+	node    *harness.Daemon // at the far end
 	gateway *harness.Daemon
 	volumes []string
 	random  *rand.ChaCha8
@@ -30,6 +32,17 @@ type lineRig struct {
 
 // newLineRig returns nil if it has run the test again in a network of its own.
 func newLineRig(t *testing.T, shape harness.LineShape, volumes int, flags ...string) *lineRig {
+	t.Helper()
+	r := newBareLine(t, shape)
+	if r != nil {
+		r.startNode("--bootstrap")
+		r.startGateway(r.node, volumes, flags...)
+	}
+	return r
+}
+
+// newBareLine is newLineRig without any daemon.
+func newBareLine(t *testing.T, shape harness.LineShape) *lineRig {
 	t.Helper()
 	network := harness.InHub("p1")
 	if network == nil {
@@ -50,14 +63,27 @@ func newLineRig(t *testing.T, shape harness.LineShape, volumes int, flags ...str
 	r.line, err = network.NewLine(r.ctx, "p1", shape, testenv.Seed(t))
 	r.must(err)
 	t.Cleanup(func() { r.must(r.line.Close()) })
+	return r
+}
 
-	// The node's admin port is reached beside the line.
-	run(t, r.ctx, weirBinary, "cluster", "init", "--data", filepath.Join(r.sites.dir, "p1"), "--name", "p1")
-	node := start(t, r.ctx, r.sites.nodeSpec("p1", []string{"provider", "--bootstrap",
-		"--listen", harness.FarAddress + ":8481", "--admin", network.Address("p1") + ":8480"}))
-	token := run(t, r.ctx, weirBinary, "cluster", "token", "--role", "gateway", "--data", node.Data)
-	token = strings.Fields(token[strings.Index(token, "weir-join-"):])[0]
-	r.gateway = start(t, r.ctx, r.sites.spec("gw", append([]string{"gateway", "--name", "gw", "--token", token,
+// startNode starts the node at the far end. Its admin port is reached beside the line.
+func (r *lineRig) startNode(flags ...string) {
+	if slices.Contains(flags, "--bootstrap") {
+		run(r.t, r.ctx, weirBinary, "cluster", "init", "--data", filepath.Join(r.sites.dir, "p1"), "--name", "p1")
+	}
+	r.node = start(r.t, r.ctx, r.sites.nodeSpec("p1", append([]string{"provider",
+		"--listen", harness.FarAddress + ":8481", "--admin", r.sites.net.Address("p1") + ":8480"}, flags...)))
+}
+
+func (r *lineRig) token(node *harness.Daemon, role string) string {
+	out := run(r.t, r.ctx, weirBinary, "cluster", "token", "--role", role, "--data", node.Data)
+	return strings.Fields(out[strings.Index(out, "weir-join-"):])[0]
+}
+
+// startGateway starts the gateway at the near end, and returns when node has its empty volumes.
+func (r *lineRig) startGateway(node *harness.Daemon, volumes int, flags ...string) {
+	t := r.t
+	r.gateway = start(t, r.ctx, r.sites.spec("gw", append([]string{"gateway", "--name", "gw", "--token", r.token(node, "gateway"),
 		"--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off"}, flags...)))
 
 	for i := range volumes {
@@ -69,7 +95,6 @@ func newLineRig(t *testing.T, shape harness.LineShape, volumes int, flags ...str
 
 	waitDisks(t, r.ctx, r.gateway, r.volumes...)
 	testenv.Progress(t, "%d groups are replicated", volumes)
-	return r
 }
 
 func (r *lineRig) must(err error) {
@@ -186,6 +211,79 @@ func TestUploadOutlastsAnOutage(t *testing.T) {
 	waitDisks(t, r.ctx, r.gateway, r.volumes...)
 	if carried := r.line.Out.Bytes.Load() - before; carried > written*115/100 {
 		t.Errorf("the line has carried %d bytes for %d", carried, written)
+	}
+}
+
+// restart kills a daemon, and starts it again.
+func (r *lineRig) restart(d **harness.Daemon) {
+	r.must((*d).Kill())
+	next, err := (*d).Restart(r.ctx)
+	r.must(err)
+	r.t.Cleanup(func() { checkEnd(r.t, next) })
+	*d = next
+}
+
+// Whatever breaks an upload, at most ten seconds of it are sent again.
+//
+//weir:full-only
+func TestBrokenUploadLosesLittle(t *testing.T) {
+	const mbit, tenSeconds = 2, 10 * 2e6 / 8
+	r := newLineRig(t, harness.LineShape{Mbit: mbit, RoundTrip: 40 * time.Millisecond, Queue: 200 * time.Millisecond}, 1)
+	if r == nil {
+		return
+	}
+
+	for name, interrupt := range map[string]func(){
+		"a cut":                    func() { _, err := r.sites.net.Reset(r.ctx, "p1"); r.must(err) },
+		"a restart of the node":    func() { r.restart(&r.node) },
+		"a restart of the gateway": func() { r.restart(&r.gateway) },
+	} {
+		before := r.line.Out.Bytes.Load()
+		written := r.write(6 << 20)
+		r.awaitBytes(5 << 20)
+		interrupt()
+		waitDisks(t, r.ctx, r.gateway, r.volumes...)
+
+		extra := r.line.Out.Bytes.Load() - before - written
+		t.Logf("%s: %d bytes more than the %d that were written", name, extra, written)
+		if extra > tenSeconds {
+			t.Errorf("%s has cost more than ten seconds of the line", name)
+		}
+	}
+	verified(t, r.ctx, r.gateway)
+}
+
+// joinTwoNodes starts a cluster with one node at each end of the line, and a gateway beside the near
+// one. Each pack must reach both nodes.
+func (r *lineRig) joinTwoNodes() {
+	run(r.t, r.ctx, weirBinary, "cluster", "init", "--data", filepath.Join(r.sites.dir, "p0"), "--name", "p0")
+	near := start(r.t, r.ctx, r.sites.spec("p0", []string{"provider", "--bootstrap", "--replicas", "2",
+		"--listen", harness.NearAddress + ":8481", "--admin", "127.0.0.1:0"}))
+	r.startNode("--name", "p1", "--token", r.token(near, "node"))
+	r.startGateway(near, 1)
+}
+
+// A backlog that needs more than a minute to pass between two nodes crosses their line once.
+//
+//weir:full-only
+func TestSlowLineBetweenNodes(t *testing.T) {
+	r := newBareLine(t, harness.LineShape{Mbit: 2, RoundTrip: 40 * time.Millisecond, Queue: 100 * time.Millisecond, Loss: 0.001})
+	if r == nil {
+		return
+	}
+	r.joinTwoNodes()
+
+	before := r.line.Out.Bytes.Load()
+	written := r.write(18 << 20)
+	r.awaitBytes(written)
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+
+	log, err := os.ReadFile(r.gateway.Log)
+	r.must(err)
+	carried, broken := r.line.Out.Bytes.Load()-before, strings.Count(string(log), "session ended")
+	t.Logf("%d bytes for %d, and %d sessions have ended", carried, written, broken)
+	if carried > written*115/100 || broken > 0 {
+		t.Error("want at most 1.15 times the bytes, and one session")
 	}
 }
 
