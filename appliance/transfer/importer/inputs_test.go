@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -191,15 +190,17 @@ func TestDeviceThatChangesDuringTheCopy(t *testing.T) {
 		}
 	}
 
-	device, err := harness.OpenLoop(t.Context(), filepath.Join(newSample(t).dir, "disk.img"))
-	must(err)
-	defer device.Close()
-	writer, err := os.OpenFile(device.Name(), os.O_WRONLY, 0)
+	s := newSample(t)
+	s.sh(t, `ln -s "$(losetup --find --show disk.img)" device`)
+	defer s.sh(t, `losetup --detach "$(readlink device)"`)
+
+	device := filepath.Join(s.dir, "device")
+	writer, err := os.OpenFile(device, os.O_WRONLY, 0)
 	must(err)
 	defer writer.Close()
 
 	for _, want := range []error{nil, ErrBusy} {
-		src, release, err := NewBudget(0).Open(t.Context(), Options{}, device.Name(), func(bool) {})
+		src, release, err := NewBudget(0).Open(t.Context(), Options{}, device, func(bool) {})
 		must(err)
 		if want != nil {
 			_, err := writer.WriteString("changed")
