@@ -149,8 +149,8 @@ func TestServedGatewayAtANode(t *testing.T) {
 	expectNoName(t, site, path, "home-a")
 }
 
-// The page at home does not send the user away while the failback needs something there.
-func TestFailbackPageAsksForTheHostsAtHome(t *testing.T) {
+// A disconnected host at home is refused later, so nobody is asked about it.
+func TestFailbackPageAsksNothingAboutDisconnectedHosts(t *testing.T) {
 	st := manyGroups(1)
 	st.Role = api.RoleGateway
 	st.Volumes[0].GroupID = st.Groups[0].ID
@@ -162,7 +162,7 @@ func TestFailbackPageAsksForTheHostsAtHome(t *testing.T) {
 	}
 
 	site := newSite(t, &fake{status: st, failbacks: []api.FailbackRun{run}})
-	expectPage(t, site, failbackPath(run.FailbackScope), "Authorize failback", "!Nothing more is needed")
+	expectPage(t, site, failbackPath(run.FailbackScope), "!Authorize failback", "Nothing more is needed")
 }
 
 // expectOneBanner is expectPage for a first page that must have exactly one banner.
