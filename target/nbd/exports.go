@@ -32,6 +32,7 @@ type ExportInfo struct {
 	Description string          // human-readable; same limits; may be empty
 	Contexts    ContextProvider // metadata contexts in addition to the device's own; may be nil
 	Owner       [16]byte        // identifies the owner for Options.Authorize and Attach; not sent to clients
+	ID          [16]byte        // identifies the device for Options.Attach; not sent to clients
 }
 
 // ContextProvider offers metadata contexts other than base:allocation; proto.md, "Metadata

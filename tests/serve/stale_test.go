@@ -123,7 +123,8 @@ func (h *attachedHosts) expectStale(d *harness.Daemon, pattern byte) *attachedHo
 		h.expectRefused(d)
 	}
 
-	h.shows(d, "status", "weir volume attach ds --replace")
+	h.shows(d, "status", "weir volume attach ds --replace --for linux-iscsi")
+	h.shows(d, "status", "weir volume attach ds --replace --for linux-nbd")
 	h.has(h.weir(d, "status --json"), staleInitiator, "NBD client at 127.0.0.1")
 	log, err := os.ReadFile(d.Spec.Log)
 	h.must(err)
@@ -297,6 +298,48 @@ func TestStaleHostsAfterRevertAndDeletion(t *testing.T) {
 	s.weir(s.gw1, "volume access set ds --sharing on")
 	again.expectRefused(s.gw1)
 	s.attachHosts(s.gw1).read(0)
+}
+
+// The host of a snapshot or clone reconnects after a crash, but not to another one with that name.
+//
+//weir:extra
+func TestStaleHostsOfPointsAndClones(t *testing.T) {
+	s := newStaleSites(t)
+	exports := []string{"ds@noon", "ds@test"}
+	attach := func(export string) error {
+		host, err := nbdclient.Dial(s.gw1.Addresses.NBD, export)
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { _ = host.Close() })
+		return host.ReadAt(make([]byte, 4096), 0)
+	}
+
+	s.weir(s.gw1, "snapshot create ds@noon")
+	s.weir(s.gw1, "snapshot serve ds@noon --writable --name test")
+	for range 2 {
+		for _, export := range exports {
+			testenv.Eventually(t, export+" is served", func() error { return attach(export) })
+		}
+		s.must(s.gw1.Kill())
+		s.gw1 = s.start(s.gw1.Spec)
+	}
+
+	s.awaitSuccess(s.gw1, "clone delete test --yes")
+	s.awaitSuccess(s.gw1, "snapshot delete ds@noon --yes")
+	s.attachHosts(s.gw1).fill(2)
+	s.weir(s.gw1, "snapshot create ds@noon")
+	s.weir(s.gw1, "snapshot serve ds@noon --writable --name test")
+	s.weir(s.gw1, "snapshot serve ds@noon --writable --name other")
+	s.must(attach("ds@other"))
+
+	for _, export := range exports {
+		if err := attach(export); err == nil || !strings.Contains(err.Error(), "another point or clone") {
+			t.Errorf("the host of the earlier %s is not refused: %v", export, err)
+		}
+		s.weir(s.gw1, "session forget "+export)
+		s.must(attach(export))
+	}
 }
 
 // The names stay valid at a gateway that has every write, and for hosts that have logged out.

@@ -137,7 +137,7 @@ func (a *attachments) load(file recordfile.File, v any) error {
 }
 
 func (a *attachments) indexLocked(p *Session) int {
-	return slices.IndexFunc(a.volumes[p.Volume], func(x attachment) bool { return x.hostKey == p.host })
+	return slices.IndexFunc(a.volumes[p.recordedAs()], func(x attachment) bool { return x.hostKey == p.host })
 }
 
 // begin counts a new session.
@@ -146,13 +146,13 @@ func (a *attachments) begin(p *Session) {
 	defer a.mu.Unlock()
 
 	if i := a.indexLocked(p); i >= 0 {
-		a.volumes[p.Volume][i].sessions++
-		a.volumes[p.Volume][i].outdated = p.Client.Outdated
+		a.volumes[p.recordedAs()][i].sessions++
+		a.volumes[p.recordedAs()][i].outdated = p.Client.Outdated
 		return
 	}
 
-	if old := a.disconnectedLocked(p.Volume); len(old) >= disconnectedMax {
-		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == old[0].hostKey })
+	if old := a.disconnectedLocked(p.recordedAs()); len(old) >= disconnectedMax {
+		a.removeLocked(p.recordedAs(), func(x attachment) bool { return x.hostKey == old[0].hostKey })
 	}
 
 	added := attachment{
@@ -167,7 +167,7 @@ func (a *attachments) begin(p *Session) {
 
 	added.outdated = p.Client.Outdated
 	added.idle = p.Client.Protocol == ISCSI
-	a.volumes[p.Volume] = append(a.volumes[p.Volume], added)
+	a.volumes[p.recordedAs()] = append(a.volumes[p.recordedAs()], added)
 	a.dirty = true
 }
 
@@ -177,7 +177,7 @@ func (a *attachments) end(p *Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	host := &a.volumes[p.Volume][a.indexLocked(p)]
+	host := &a.volumes[p.recordedAs()][a.indexLocked(p)]
 	host.sessions--
 	host.unused = host.unused && !p.transferred
 
@@ -193,7 +193,7 @@ func (a *attachments) end(p *Session) {
 	}
 
 	if host.orderly {
-		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == p.host })
+		a.removeLocked(p.recordedAs(), func(x attachment) bool { return x.hostKey == p.host })
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -34,7 +35,8 @@ type Client struct {
 
 	Outdated bool // it attaches a volume that is outdated; see Table.checkOutdated
 
-	Generation int // in the name that it has asked for; see the package comment
+	Generation int        // in the name that it has asked for; see the package comment
+	Device     ident.UUID // of the point or clone that it attaches; zero if its hosts are not recorded
 }
 
 // hostName returns api.AttachedHost.Name.

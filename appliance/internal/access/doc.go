@@ -49,7 +49,8 @@
 // shows whether a host has dropped its cache, except the name that it asks for. A volume's export
 // and target names therefore have a generation, which is 0 at first. A stale host is refused under
 // the generations that it may know, and the printed steps use a higher one. Other hosts may use any
-// generation up to that one.
+// generation up to that one. The names of points and clones have no generation, so a stale host must
+// use another name.
 //
 // The record must outlive the gateway, so it is copied to the nodes and to a file outside the data
 // directory. See HostList.

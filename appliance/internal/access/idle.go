@@ -19,13 +19,13 @@ func (p *Session) isWriter() bool { return !p.Reader && !p.idle.Load() }
 // startsIdle reports whether a new session belongs to an initiator that has not written since its
 // last logout.
 func (t *Table) startsIdle(p *Session) bool {
-	if !p.onVolume() { // the hosts of clones are not recorded
+	if !p.isRecorded() {
 		return p.Client.Protocol == ISCSI
 	}
 	a := &t.attachments
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.volumes[p.Volume][a.indexLocked(p)].idle
+	return a.volumes[p.recordedAs()][a.indexLocked(p)].idle
 }
 
 // ClaimWrite implements iscsi.WriteClaimer. The first write makes an initiator the writer, unless
@@ -58,7 +58,7 @@ func (t *Table) claim(p *Session) bool {
 		}
 	}
 
-	if p.onVolume() {
+	if p.isRecorded() {
 		t.attachments.noteWrite(p)
 	}
 	return true
@@ -67,7 +67,7 @@ func (t *Table) claim(p *Session) bool {
 func (a *attachments) noteWrite(p *Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.volumes[p.Volume][a.indexLocked(p)].idle = false
+	a.volumes[p.recordedAs()][a.indexLocked(p)].idle = false
 	a.dirty = true
 }
 

@@ -186,12 +186,26 @@ func (a *attachments) checkStale(volume ident.UUID, name string, c Client) error
 	}
 
 	a.refused[name] = append(others, refusedHost{host, c.String(), time.Now()})
-	return &Refusal{
-		Busy:     true,
-		Repeated: len(others) < len(recent),
-		Text: api.Step("volume "+name+" has other content than this host may have cached, so the host must attach it again; "+
-			"for the steps, run on the gateway", recipe.Command(recipe.Replace, name)),
+	return &Refusal{Busy: true, Repeated: len(others) < len(recent), Text: staleText(name, c.Protocol)}
+}
+
+func staleText(name string, protocol Protocol) string {
+	if name != base(name) { // it has no generations
+		return name + " is another point or clone than the one that this host may have cached; " +
+			"detach the old one at the host, and attach the new one under another name, such as the point's number"
 	}
+	return api.Step("volume "+name+" has other content than this host may have cached, so the host must attach it again; "+
+		"for the steps, run on the gateway", ReplaceCommand(protocol, name))
+}
+
+// ReplaceCommand returns the command that prints the steps for a stale host. The volumes' usual
+// steps may be for the other protocol, and would leave the old attachments in place.
+func ReplaceCommand(protocol Protocol, volumes ...string) string {
+	kind := recipe.LinuxNBD
+	if protocol == ISCSI {
+		kind = recipe.LinuxISCSI
+	}
+	return recipe.Command(recipe.Replace, volumes...) + " --for " + string(kind)
 }
 
 func (a *attachments) recentRefusalsLocked(name string) []refusedHost {
@@ -200,15 +214,17 @@ func (a *attachments) recentRefusalsLocked(name string) []refusedHost {
 	return slices.DeleteFunc(slices.Clone(list), func(r refusedHost) bool { return time.Since(r.last) > refusalMemory })
 }
 
-// RefusedHosts describes the stale hosts that have recently tried to reconnect to the named volume.
-// It never waits for the disk.
-func (t *Table) RefusedHosts(name string) (hosts []string) {
+// RefusedHosts describes the stale hosts that have recently tried to reconnect to the named volume
+// over a protocol. It never waits for the disk.
+func (t *Table) RefusedHosts(name string, protocol Protocol) (hosts []string) {
 	a := &t.attachments
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	for _, r := range a.recentRefusalsLocked(name) {
-		hosts = append(hosts, r.text)
+		if r.Protocol == protocol {
+			hosts = append(hosts, r.text)
+		}
 	}
 	slices.Sort(hosts)
 	return hosts

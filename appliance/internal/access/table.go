@@ -95,6 +95,17 @@ type Session struct {
 // onVolume reports whether the client has attached the volume itself, and not a point or a clone.
 func (p *Session) onVolume() bool { return p.Name == base(p.Name) }
 
+// recordedAs returns the key of the client in the record of attached hosts, or zero if it has none.
+// A point or clone that only has the name of an earlier one has another key.
+func (p *Session) recordedAs() ident.UUID {
+	if p.onVolume() {
+		return p.Volume
+	}
+	return p.Client.Device
+}
+
+func (p *Session) isRecorded() bool { return !p.recordedAs().IsZero() }
+
 // Ending implements the EndObserver of both frontends.
 func (p *Session) Ending(loggedOut, transferred, wrote bool) {
 	p.loggedOut = loggedOut
@@ -203,7 +214,7 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 
 	for {
 		p, changed, err := t.try(volume, name, c, readOnly, cut)
-		if err == nil && p.onVolume() {
+		if err == nil && p.isRecorded() {
 			_ = t.SaveAttachments() // it reports a failure itself
 		}
 		if changed == nil {
@@ -239,18 +250,6 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
 	}
 
-	// The content of an outdated volume is not served, and its hosts must be able to log out.
-	if name == base(name) && !c.Outdated {
-		if err := t.attachments.checkStale(volume, name, c); err != nil {
-			return nil, nil, err
-		}
-	}
-
-	rules := t.rulesLocked(volume)
-	if rules.Unconfirmed {
-		t.noteSeenLocked(volume, c)
-	}
-
 	p = &Session{
 		Volume: volume,
 		Name:   name,
@@ -260,6 +259,18 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 		fixed:  readOnly,
 		table:  t,
 		cut:    cut,
+	}
+
+	// The content of an outdated volume is not served, and its hosts must be able to log out.
+	if p.isRecorded() && !c.Outdated {
+		if err := t.attachments.checkStale(p.recordedAs(), name, c); err != nil {
+			return nil, nil, err
+		}
+	}
+
+	rules := t.rulesLocked(volume)
+	if rules.Unconfirmed {
+		t.noteSeenLocked(volume, c)
 	}
 
 	if u, ok := rules.user(c.User); ok {
@@ -273,7 +284,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	p.ID = t.mu.last
 	t.mu.sessions[p.ID] = p
 
-	if p.onVolume() {
+	if p.isRecorded() {
 		p.host = hostKeyOf(c)
 		t.attachments.begin(p)
 	}
@@ -321,7 +332,7 @@ func (t *Table) sortedSessionsLocked() []uint64 {
 func (p *Session) Detach() {
 	t := p.table
 	t.mu.Lock()
-	if t.mu.sessions[p.ID] == p && p.onVolume() {
+	if t.mu.sessions[p.ID] == p && p.isRecorded() {
 		t.attachments.end(p)
 	}
 	delete(t.mu.sessions, p.ID)

@@ -128,6 +128,7 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 	c.Privileged = privileged(a.Peer.Addr, a.Peer.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer.Addr)
 	c.Generation = generation
+	c.Device = g.recordedDevice(name, a.Export.ID)
 
 	p, err := g.attach(ctx, a.Export.Owner, name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
@@ -140,6 +141,15 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 	}
 
 	return p, nil
+}
+
+// recordedDevice returns access.Client.Device. A node keeps no record of hosts, and the unsent state
+// of a volume has a new ID after each start.
+func (g *admission) recordedDevice(name string, id ident.UUID) ident.UUID {
+	if !g.proc.HasGateway() || strings.HasSuffix(name, "@"+api.UnsentPoint) {
+		return ident.UUID{}
+	}
+	return id
 }
 
 // attach is access.Table.Attach, with the checks that depend on the state of a volume's group.
@@ -164,6 +174,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	c.Privileged = privileged(a.Peer, a.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer)
 	c.Generation = a.Target.Generation
+	c.Device = g.recordedDevice(name, a.Target.ID)
 
 	p, err := g.attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal

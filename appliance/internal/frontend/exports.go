@@ -47,6 +47,7 @@ func (e exports) Export(export string) (target.Device, nbd.ExportInfo, error) {
 		Name:        export,
 		Description: description,
 		Owner:       ownerOf(d),
+		ID:          idOf(d),
 		Contexts:    contextsOf(e.devices.groups, d),
 	}, nil
 }
@@ -69,6 +70,21 @@ func (e exports) List() []nbd.ExportInfo {
 	}
 
 	return out
+}
+
+// idOf returns the permanent identifier of a device.
+func idOf(d target.Device) ident.UUID {
+	switch d := d.(type) {
+	case *intercept.Handle:
+		return d.Volume().ID().UUID
+	case outdatedVolume:
+		return d.id
+	case *pointdev.Device:
+		return d.ID()
+	case *clone.Device:
+		return d.ID()
+	}
+	return ident.UUID{}
 }
 
 // ownerOf returns the volume whose access rules apply to a device.
@@ -165,17 +181,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 	info := iscsi.TargetInfo{IQN: targetname.IQN(name, owner), Alias: name, Owner: owner, Generation: generation}
 	info.Access = iscsiAccess(t.access.Rules(info.Owner))
 
-	switch d := d.(type) {
-	case *intercept.Handle:
-		info.ID = d.Volume().ID().UUID
-	case outdatedVolume:
-		info.ID = d.id
-	case *pointdev.Device:
-		info.ID = d.ID()
-	case *clone.Device:
-		info.ID = d.ID()
-	}
-
+	info.ID = idOf(d)
 	info.Unit = targetname.Unit(name, owner, info.ID)
 	return d, info, nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/pair"
@@ -83,14 +82,21 @@ func (g *Group) sendHostLists(ctx context.Context) {
 
 // staleHostsHealth reports the stale hosts that are trying to reconnect.
 func (g *Group) staleHostsHealth() api.Health {
-	var hosts, volumes []string
-	for _, v := range g.Path.Volumes() {
-		refused := g.Shared.Access.RefusedHosts(v.Name())
-		for _, host := range refused {
-			hosts = append(hosts, host+" at volume "+v.Name())
+	var hosts, commands []string
+	for _, protocol := range []access.Protocol{access.ISCSI, access.NBD} {
+		var volumes []string
+		for _, v := range g.Path.Volumes() {
+			refused := g.Shared.Access.RefusedHosts(v.Name(), protocol)
+			for _, host := range refused {
+				hosts = append(hosts, host+" at volume "+v.Name())
+			}
+			if len(refused) > 0 {
+				volumes = append(volumes, v.Name())
+			}
 		}
-		if len(refused) > 0 {
-			volumes = append(volumes, v.Name())
+
+		if len(volumes) > 0 {
+			commands = append(commands, access.ReplaceCommand(protocol, volumes...))
 		}
 	}
 
@@ -100,7 +106,7 @@ func (g *Group) staleHostsHealth() api.Health {
 	return api.Health{
 		State:  api.HealthDegraded,
 		Reason: "these hosts are refused, because they may have cached content that was replaced: " + strings.Join(hosts, "; "),
-		Action: api.Step("attach them again with the steps that this command prints", recipe.Command(recipe.Replace, volumes...)),
+		Action: api.Step("to print the steps that attach them again, run", commands...),
 	}
 }
 
