@@ -12,6 +12,32 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
+// testdata/stale-hosts.json was written by the first version of its format.
+func TestStoredStaleHosts(t *testing.T) {
+	content, err := os.ReadFile("testdata/stale-hosts.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := t.TempDir()
+	for _, name := range []string{"stale-hosts.json", "stale-hosts.json" + recordfile.BackupSuffix} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	table := openKept(t, dir)
+	for name, host := range map[string]Client{"n1": nbdAt("10.5.0.2"), "i1": initiatorAt("10.5.0.2", "iqn.2000-01.test:i1", "")} {
+		if err := table.attachments.checkStale(web, name, host); err == nil {
+			t.Errorf("%s is admitted under the old name of %s", host, name)
+		}
+		host.Generation = table.Generation(web, name)
+		if err := table.attachments.checkStale(web, name, host); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // openKept returns a table whose attached hosts are stored in dir. A second call shows what a start
 // after a crash finds.
 func openKept(t *testing.T, dir string) *Table {
