@@ -162,7 +162,7 @@ func TestFailbackPageAsksNothingAboutDisconnectedHosts(t *testing.T) {
 	}
 
 	site := newSite(t, &fake{status: st, failbacks: []api.FailbackRun{run}})
-	expectPage(t, site, failbackPath(run.FailbackScope), "!Authorize failback", "Nothing more is needed")
+	expectPage(t, site, failbackPath(run.FailbackScope), "Failback of gateway", "!Authorize failback")
 }
 
 // expectOneBanner is expectPage for a first page that must have exactly one banner.

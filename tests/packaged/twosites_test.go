@@ -377,16 +377,16 @@ func (s *twoSites) expectData(address string, last lastWrites, note string) {
 	s.host.run("cat /mnt/web/note /mnt/db/note", note+"\n"+note+"\n")
 }
 
-// failBack returns all three volumes with one command at each site. The only question also covers
-// the host that was attached when the gateway was lost.
+// failBack returns all three volumes with one command at each site. Nobody is asked about the host
+// that was attached when the gateway was lost.
 func (s *twoSites) failBack() {
 	last := s.detach(s.next("--detach"))
 	s.next("failback gw1")
 
 	s.advice.Type("y")
 	out := s.page.Run("failback gw1")
-	if strings.Count(out, "[y/N]") != 1 || !strings.Contains(out, hostAddress) {
-		s.t.Error("the authorization must list the host, and ask once")
+	if strings.Count(out, "[y/N]") != 1 || strings.Contains(out, "You confirm") {
+		s.t.Error("the authorization must ask once, and not about the host")
 	}
 
 	s.advice.Follow("attach the volumes at home")
