@@ -128,21 +128,27 @@ func TestStatusShowsTheLink(t *testing.T) {
 	}
 }
 
-// awaitProgress waits until a first copy of size random bytes has crossed the line to each of
-// several marks. The reported progress must then be near the line's count, and have a time left.
+// awaitProgress waits until a first copy of size random bytes is said to have reached each of several
+// marks, with a time left. The progress must never be far ahead of the line's count. It trails that
+// count while a busy node acknowledges late, but by much less than the first commit would.
 func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSync) {
 	r.t.Helper()
+	const trailMax = 8 << 20
 	for _, mark := range []int64{1 << 20, 2 << 20} {
 		r.awaitBytes(before + mark - r.line.Out.Bytes.Load())
-		least := (r.line.Out.Bytes.Load()-before)*8/10 - 512<<10
-		f := progress()
-		most := (r.line.Out.Bytes.Load() - before) * 13 / 10
-		if f == nil || f.TotalBytes != size {
-			r.t.Fatalf("the first copy of %d bytes is described as %+v", size, f)
-		}
-		if sent := size - f.LeftBytes; sent < least || sent > most || f.SecondsLeft == 0 {
-			r.t.Errorf("%+v: %d bytes are said to be sent, want %d to %d and a time left", f, sent, least, most)
-		}
+		testenv.Until(r.t, "the progress follows the line", func() bool {
+			f := progress()
+			carried := r.line.Out.Bytes.Load() - before
+			if f == nil || f.TotalBytes != size {
+				r.t.Fatalf("the first copy of %d bytes is described as %+v", size, f)
+			}
+
+			sent := size - f.LeftBytes
+			if sent > carried*13/10 || sent < carried-trailMax {
+				r.t.Fatalf("%+v: %d bytes are said to be sent, but the line has carried %d", f, sent, carried)
+			}
+			return sent >= mark && f.SecondsLeft > 0
+		})
 	}
 }
 
