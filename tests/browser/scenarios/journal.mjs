@@ -37,7 +37,8 @@ await scenario(async () => {
   await step("the page has the steps of the command", page, async () => {
     const { out } = await run(facts.weir, "volume", "attach", "v@clone-1", "--json", "--data", facts.data).done;
     const printed = JSON.parse(out).steps.flatMap((recipe) => [recipe.lines, recipe.mount, recipe.detach]).filter((lines) => lines?.length);
-    const shown = await page.locator("#attach pre").allTextContents();
+    // In JSON, the lines for libvirt are XML, so they lack the preparation of the host.
+    const shown = await page.locator("#attach pre").filter({ hasNotText: "weir-autostart.service" }).allTextContents();
     // The page groups the lines differently, and repeats those that several kinds of host share.
     const text = (blocks) => [...new Set(blocks.flatMap((block) => block.split("\n")))].toSorted().join("\n");
     if (!printed.length || text(shown) !== text(printed.map((lines) => lines.join("\n")))) throw new Error(`the page has ${text(shown)}\nthe command prints ${out}`);
