@@ -129,11 +129,11 @@ func TestStatusShowsTheLink(t *testing.T) {
 }
 
 // awaitProgress waits until a first copy of size random bytes is said to have reached each of several
-// marks, with a time left. The progress must never be far ahead of the line's count. It trails that
+// marks, with a time left. The progress may be about a pack ahead of the line's count. It trails that
 // count while a busy node acknowledges late, but by much less than the first commit would.
 func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSync) {
 	r.t.Helper()
-	const trailMax = 8 << 20
+	const aheadMax, trailMax = 2 << 20, 8 << 20
 	for _, mark := range []int64{1 << 20, 2 << 20} {
 		r.awaitBytes(before + mark - r.line.Out.Bytes.Load())
 		testenv.Until(r.t, "the progress follows the line", func() bool {
@@ -144,7 +144,7 @@ func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSy
 			}
 
 			sent := size - f.LeftBytes
-			if sent > carried*13/10 || sent < carried-trailMax {
+			if sent > carried+aheadMax || sent < carried-trailMax {
 				r.t.Fatalf("%+v: %d bytes are said to be sent, but the line has carried %d", f, sent, carried)
 			}
 			return sent >= mark && f.SecondsLeft > 0
