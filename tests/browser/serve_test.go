@@ -49,6 +49,7 @@ func TestServeVolumes(t *testing.T) {
 	advice.Omit("weir failover --plan site", "a button runs the plan instead")
 	advice.Omit("weir failover gw1 --serve", "a button serves the volumes instead")
 	advice.Omit("weir failover gw1", "it releases the disks without serving them")
+	advice.Omit("weir volume access set * --host ADDRESS", "the scenario attaches no other computer")
 
 	facts := map[string]any{
 		"base":  "http://" + p1.Addresses.Admin,
