@@ -50,6 +50,8 @@ func TestServeVolumes(t *testing.T) {
 	advice.Omit("weir failover gw1 --serve", "a button serves the volumes instead")
 	advice.Omit("weir failover gw1", "it releases the disks without serving them")
 	advice.Omit("weir volume access set * --host ADDRESS", "the scenario attaches no other computer")
+	advice.Template("weir volume access set datastore --host ADDRESS")
+	advice.Template("weir volume access set share --host ADDRESS")
 
 	facts := map[string]any{
 		"base":  "http://" + p1.Addresses.Admin,
