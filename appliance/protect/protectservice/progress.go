@@ -64,7 +64,9 @@ func (m *machine) describeFirstCopy(p *api.Protection) *api.FirstSync {
 	end, committed := m.path.LastSeq(), m.path.Ledger().Committed.End
 	outdated := (end != count.end || read != count.read) && time.Since(count.at) >= recountAfter
 	if outdated || committed != count.committed {
-		count.at, count.end, count.committed = time.Now(), end, committed
+		count.at = time.Now()
+		count.end = end
+		count.committed = committed
 		count.uncommitted = m.uncommittedBytes()
 		count.read = read
 

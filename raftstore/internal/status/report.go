@@ -253,7 +253,11 @@ func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now tim
 			since = now
 		}
 		next[ref.ID] = since
-		uploading = uploading || now.Sub(since) > age/longUploadDivisor && now.Sub(since) < age
+
+		waited := now.Sub(since)
+		if waited > age/longUploadDivisor && waited < age {
+			uploading = true
+		}
 	}
 
 	s.seen = next
