@@ -64,8 +64,7 @@ func TestGatewayLimitCoversBothDirections(t *testing.T) {
 	r.keepsToLimit(r.gateway, &r.line.Out.Bytes, "wait", "v0")
 
 	node := filepath.Join(r.sites.dir, "p1")
-	token := run(t, r.ctx, weirBinary, "cluster", "token", "--role", "gateway", "--data", node)
-	token = strings.Fields(token[strings.Index(token, "weir-join-"):])[0]
+	token := r.token(r.node, "gateway")
 	second := start(t, r.ctx, r.sites.spec("gw2", []string{"gateway", "--name", "gw2", "--token", token,
 		"--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off"}))
 	run(t, r.ctx, weirBinary, "group", "grant", "gw/v0", "--to", "gw2", "--data", node)
