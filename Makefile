@@ -126,12 +126,12 @@ test-vm: build next-clients image ## test dm-multipath, power failures, the shut
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 70m ./tests/packaged -run UnderKVM -kvm
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 130m ./tests/packaged -run HostSituations -situations .
 
-bench: build packages ## measure the tables of docs/benchmarks.md, or only those of BENCH_JOBS; needs root and an idle computer
+bench: build packages ## measure the tables of docs/dev/benchmarks.md, or only those of BENCH_JOBS; needs root and an idle computer
 	tests/install.sh tests/bench/packages.txt
 	$(MAKE) -j1 $(addprefix bench-,$(BENCH_JOBS))
 
 bench-%:
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds $(BENCH_ROUNDS) $(BENCH_FLAGS) -out docs/benchmarks.md $*
+	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds $(BENCH_ROUNDS) $(BENCH_FLAGS) -out docs/dev/benchmarks.md $*
 
 bench-link:       BENCH_ROUNDS = 1
 bench-databases:  BENCH_FLAGS = -seconds 60 -cell 'default|PostgreSQL, ten times|compressed|btrfs'

@@ -2,7 +2,7 @@
 // classified, logged, packaged at the granularity that suits it, and replicated to a Raft-backed
 // provider cluster, which keeps recovery points and applies them to the disks of destination VMs.
 //
-// docs/architecture.md follows a write through the packages, and docs/concepts.md defines the
+// docs/dev/architecture.md follows a write through the packages, and docs/concepts.md defines the
 // terms.
 //
 // # Allowed imports

@@ -7,7 +7,7 @@
 // The components are the packages of the list below. newSystem connects them, System.start starts
 // them, and System.API presents them as the admin API. A feature of several packages has a directory
 // of its own, such as failback, with its rules, its records and its components. The other components
-// are below internal. docs/architecture.md lists the directories.
+// are below internal. docs/dev/architecture.md lists the directories.
 //
 // # Layers
 //
@@ -102,24 +102,24 @@
 //
 //	DATA/lock                     locked while the process runs
 //	DATA/run/                     addresses and token, as in admin/runfile, and the spare space for records
-//	DATA/pair/                    this machine's state in a pair; see docs/formats/pair.md
-//	DATA/admin/                   users, API tokens, jobs and audit log; see docs/formats/admin.md
+//	DATA/pair/                    this machine's state in a pair; see docs/dev/formats/pair.md
+//	DATA/admin/                   users, API tokens, jobs and audit log; see docs/dev/formats/admin.md
 //	DATA/gateway.json             the gateway's identity, per-volume settings, and the record of group main
 //	DATA/group-records/NAME.json  the record of any other group: its settings and pending decisions
 //	*.json.backup                 the second copy of a record; see package recordfile
 //	DATA/groups/NAME/             a group's write log and base files; see intercept
 //	DATA/migrations/NAME/         a group's migration.json; that of main is in DATA
 //	DATA/hooks/groups/NAME/       a group's hooks; those of main are in DATA/hooks
-//	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/formats/vm.md
+//	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/dev/formats/vm.md
 //	DATA/vms-plain-copy           exists if the rule for later VMs accepts decrypted copies
-//	DATA/restores/                the unfinished restores of machines; see docs/formats/restore.md
-//	DATA/failbacks/               this gateway's part of each failback; see docs/formats/failback.md
+//	DATA/restores/                the unfinished restores of machines; see docs/dev/formats/restore.md
+//	DATA/failbacks/               this gateway's part of each failback; see docs/dev/formats/failback.md
 //	DATA/unsent/                  the writes that a failback has set aside because they were never replicated
 //	DATA/seeds/                   the descriptions of carried disk images
 //	DATA/failovers/               the disks that failovers at this node have released
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node
 //	DATA/access/                  access rules of volumes; see package access
-//	DATA/closes-clones            at a node: its access rules have been converted; see docs/formats/README.md
+//	DATA/closes-clones            at a node: its access rules have been converted; see docs/dev/formats/README.md
 //	DATA/reservations/            persistent SCSI reservations
 //	DATA/clones/                  data written to clones
 //	DATA/traces/                  recorded traces

@@ -87,7 +87,7 @@
 //	base-ID.raw     destaged content of a volume, a sparse file
 //	base-ID.leaf    its leaf table; see package leaf
 //
-// docs/formats/write-log.md also lists the files that exist only temporarily.
+// docs/dev/formats/write-log.md also lists the files that exist only temporarily.
 //
-// docs/decisions/destaging.md explains when the destager slows down, pauses and merges epochs.
+// docs/dev/decisions/destaging.md explains when the destager slows down, pauses and merges epochs.
 package intercept

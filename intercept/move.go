@@ -310,7 +310,7 @@ func (m *move) relist(entry *checkpoint.Volume) {
 
 // While a volume moves, the volume tables of both groups contain its ID, but hosts see at most one
 // of the entries. The other has a hidden name, which encodes the stage and the ID of the move. See
-// docs/formats/write-log.md, section 5.5.
+// docs/dev/formats/write-log.md, section 5.5.
 
 // leftPrefix starts the name of the copy that a moved volume leaves in its former group.
 const leftPrefix = "left/"

@@ -293,7 +293,7 @@ func TestDecodeRedo(t *testing.T) {
 
 // The layout table in the specification matches the code.
 func TestRedoSpecification(t *testing.T) {
-	got, err := spec.Layout("../docs/formats/write-log.md", "Redo files")
+	got, err := spec.Layout("../docs/dev/formats/write-log.md", "Redo files")
 	if err != nil {
 		t.Fatal(err)
 	}

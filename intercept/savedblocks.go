@@ -27,8 +27,8 @@ import (
 
 // savedBlocks preserves the content of a file that is being overwritten. It consists of a sparse
 // file with the old blocks at their offsets, and two copies of the list of their ranges.
-// docs/formats/failback.md specifies them. The blocks have no checksums here, because their readers
-// verify them against leaves. It is safe for concurrent use.
+// docs/dev/formats/failback.md specifies them. The blocks have no checksums here, because their
+// readers verify them against leaves. It is safe for concurrent use.
 type savedBlocks struct {
 	fs     vfs.FS
 	stem   string   // the path of the files, without their suffixes

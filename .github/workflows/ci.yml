@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and the full tier and govulncheck each night. See docs/testing.md.
+# Runs .ci/run for each change, and the full tier and govulncheck each night. See docs/dev/testing.md.
 name: CI
 
 on:

@@ -60,7 +60,10 @@ func TestManualWorksOffline(t *testing.T) {
 		visit("a released message", &section)
 	}
 
-	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "See Contributing, the <a") {
-		t.Errorf("the index must lead to the runbooks, and name CONTRIBUTING.md without a link:\n%s", index)
+	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "The developers' manual is in") {
+		t.Errorf("the index must lead to the runbooks, and name the developers' manual without a link:\n%s", index)
+	}
+	if w := get(t, site, api.ManualPath+"dev/README.md"); w.Code != http.StatusNotFound {
+		t.Errorf("the developers' manual has status %d", w.Code)
 	}
 }

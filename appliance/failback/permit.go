@@ -8,7 +8,7 @@ import (
 )
 
 // Permit is a gateway's own record that one failback may change one of its VMs. It is specified in
-// docs/formats/failback.md.
+// docs/dev/formats/failback.md.
 type Permit struct {
 	Failback string `json:"failback"`
 	Group    string `json:"group"`

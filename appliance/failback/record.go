@@ -11,7 +11,7 @@ import (
 // patience is how long machines stay off for a failback that makes no progress.
 const patience = 10 * time.Minute
 
-// Record is one failback in the document that docs/formats/failback.md specifies. Its times are
+// Record is one failback in the document that docs/dev/formats/failback.md specifies. Its times are
 // those of the nodes.
 type Record struct {
 	ID string `json:"id"`

@@ -16,7 +16,7 @@ type noClones struct{ Clones }
 func (noClones) Destination(string) *api.MigrationClone { return nil }
 
 // The fixture is what release 0.3.0 stores for a failover to an earlier point
-// (docs/formats/recovery.md). It applies only to its own term.
+// (docs/dev/formats/recovery.md). It applies only to its own term.
 func TestStoredFailover(t *testing.T) {
 	id, err := ident.ParseUUID("01010101-0101-0101-0101-010101010101")
 	if err != nil {

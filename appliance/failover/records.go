@@ -43,7 +43,7 @@ type recordedLoss struct {
 
 // cloneRecord is the clone on which a failover starts a machine, in
 // DATA/failovers/GROUP/clone.json. It is stored before the clone is created. The files of a
-// failover are specified in docs/formats/recovery.md.
+// failover are specified in docs/dev/formats/recovery.md.
 type cloneRecord struct {
 	Term    uint64            `json:"term"` // as in released
 	Name    string            `json:"name"`

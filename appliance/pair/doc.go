@@ -23,5 +23,5 @@
 // One mutex serializes the events of the rules, and is held while a step is saved. Heartbeats, the
 // lease and status reports do not take it, so a slow disk does not break the link.
 //
-// docs/formats/pair.md specifies the state file and the messages.
+// docs/dev/formats/pair.md specifies the state file and the messages.
 package pair

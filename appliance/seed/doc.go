@@ -7,5 +7,5 @@
 //
 // A seed is only a hint. Whoever reads its blocks checks and stores them as if they had crossed the
 // link. Nothing refers to a seed afterwards, so it may be wrong, change or disappear at any time.
-// docs/formats/lending.md specifies the files.
+// docs/dev/formats/lending.md specifies the files.
 package seed

@@ -4,5 +4,5 @@
 // estimate the cost of replicating them. It holds only numbers: the features of each decision, the
 // bytes and CPU time of each possible answer, and for each epoch the cost of sending whole blocks
 // instead. It contains no volume content, names or addresses. The file is text, so that anyone can
-// inspect it before it leaves the site. docs/formats/trace.md specifies it.
+// inspect it before it leaves the site. docs/dev/formats/trace.md specifies it.
 package trace

@@ -26,7 +26,7 @@ var (
 func TestCommandsInTheManual(t *testing.T) {
 	manual, checked := os.DirFS("../../docs"), map[string]bool{}
 	err := fs.WalkDir(manual, ".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".md") || strings.HasPrefix(path, "format") { // formats quote labels that begin with weir
+		if err != nil || !strings.HasSuffix(path, ".md") || strings.HasPrefix(path, "dev/formats/") { // formats quote labels that begin with weir
 			return err
 		}
 

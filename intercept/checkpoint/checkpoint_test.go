@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-const specFile = "../../docs/formats/write-log.md"
+const specFile = "../../docs/dev/formats/write-log.md"
 
 // The constants and offsets in the specification match the code.
 func TestSpecification(t *testing.T) {

@@ -6,5 +6,5 @@
 // The checkpoint file has two slots that are written alternately. The valid slot with the higher
 // generation is the current one, so a write that is torn by a crash leaves the previous state in
 // effect. A backup file holds a copy of the current slot, which replaces a damaged one.
-// docs/formats/write-log.md is the specification.
+// docs/dev/formats/write-log.md is the specification.
 package checkpoint

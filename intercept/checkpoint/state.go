@@ -34,7 +34,7 @@ const (
 
 // Limits on the contents of a checkpoint.
 const (
-	VolumesMax   = 256 // the volume tables must fit in a slot: docs/formats/write-log.md, 4.2
+	VolumesMax   = 256 // the volume tables must fit in a slot: docs/dev/formats/write-log.md, 4.2
 	ShadowsMax   = 8
 	NameBytesMax = 255
 	cutsMax      = 4096

@@ -8,7 +8,7 @@ import (
 
 // The layout table in the specification matches the code.
 func TestSpecification(t *testing.T) {
-	got, err := spec.Layout("../../docs/formats/write-log.md", "Adopted images and what is to do")
+	got, err := spec.Layout("../../docs/dev/formats/write-log.md", "Adopted images and what is to do")
 	if err != nil {
 		t.Fatal(err)
 	}

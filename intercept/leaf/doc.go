@@ -11,9 +11,9 @@
 //
 // Leaf tables are sparse, so that they cost nothing for the empty part of a volume. A page that the
 // disk has lost looks like a hole, however, and so would claim that its blocks are empty or
-// unchanged. Each leaf table (docs/formats/write-log.md) therefore has an index of the pages that
-// exist, and the checkpoint stores the length of that index. The checksums are per sector, because
-// a crash can tear a page.
+// unchanged. Each leaf table (docs/dev/formats/write-log.md) therefore has an index of the pages
+// that exist, and the checkpoint stores the length of that index. The checksums are per sector,
+// because a crash can tear a page.
 //
 // One checksum of each table in the checkpoint would be simpler. But verifying it would mean
 // reading 2 GiB for each TiB of content at every start, and a mismatch would not say which entries

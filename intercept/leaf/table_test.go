@@ -19,7 +19,7 @@ import (
 )
 
 func TestTableSpecification(t *testing.T) {
-	got, err := spec.Constants("../../docs/formats/write-log.md", "leaf.")
+	got, err := spec.Constants("../../docs/dev/formats/write-log.md", "leaf.")
 	if err != nil {
 		t.Fatal(err)
 	}

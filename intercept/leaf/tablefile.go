@@ -17,7 +17,7 @@ type TableFile interface {
 	Datasync() error
 }
 
-// Layout of a table file; docs/formats/write-log.md, section 5, is the specification. After the
+// Layout of a table file; docs/dev/formats/write-log.md, section 5, is the specification. After the
 // header come groups of one index page and PageEntries entry pages. Each sector of a page has its
 // own checksum, because a sector is the largest unit that a disk writes atomically.
 const (

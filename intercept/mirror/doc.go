@@ -17,6 +17,6 @@
 //	paired     Link.Resync returning nil       also sent              wait for both disks
 //
 // A failure of the link or of the secondary never reaches the callers of an FS. If the link breaks
-// while the FS is paired, syncs block until ContinueAlone. docs/formats/mirror.md specifies the
+// while the FS is paired, syncs block until ContinueAlone. docs/dev/formats/mirror.md specifies the
 // protocol.
 package mirror

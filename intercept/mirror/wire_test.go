@@ -285,7 +285,7 @@ func TestPathsAreConfined(t *testing.T) {
 
 // The table of messages in the specification has the numbers and names of the code.
 func TestSpecification(t *testing.T) {
-	page, err := os.ReadFile("../../docs/formats/mirror.md")
+	page, err := os.ReadFile("../../docs/dev/formats/mirror.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,5 +7,5 @@
 // recorded wherever the data goes. Code that returns data to a host or a user calls Read or Check,
 // which turn poison into an I/O error.
 //
-// docs/formats/README.md specifies the text.
+// docs/dev/formats/README.md specifies the text.
 package poison

@@ -3,6 +3,6 @@
 // (vfstest.Mem) that simulates a loss of power or an error at any chosen operation.
 //
 // The write path relies only on positioned reads and writes, fdatasync, and a directory sync that
-// makes the creation, renaming and removal of files durable. docs/formats/README.md lists the
+// makes the creation, renaming and removal of files durable. docs/dev/formats/README.md lists the
 // assumptions about the disk.
 package vfs

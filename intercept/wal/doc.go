@@ -1,5 +1,5 @@
 // Package wal implements the write log: append-only segments that hold a group's writes in order.
-// The log makes writes durable on the gateway's own disk. docs/formats/write-log.md is its
+// The log makes writes durable on the gateway's own disk. docs/dev/formats/write-log.md is its
 // specification.
 //
 // # Vocabulary
@@ -41,7 +41,7 @@
 // # Record headers are stored twice
 //
 // A lost header would put every block in doubt, so the log copies its headers to header files
-// (docs/formats/write-log.md) at each seal, without a sync.
+// (docs/dev/formats/write-log.md) at each seal, without a sync.
 //
 // Cost: 64 bytes for each record, and one more write for each epoch.
 //

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/internal/spec"
 )
 
-const specFile = "../../docs/formats/write-log.md"
+const specFile = "../../docs/dev/formats/write-log.md"
 
 // The specification's constants and layouts match the code.
 func TestSpecification(t *testing.T) {

@@ -4,9 +4,9 @@
 //
 // The overlay of a volume consists of three files. The data file, or a disk provided for the
 // purpose, stores 4 KiB blocks at their addresses in the volume. The map is a journal that records
-// which blocks the data file holds (see docs/formats/clone.md). The checksum file has a checksum
-// for each of those blocks, which every read verifies (see integrity). Once every block is in the
-// overlay (see Fill), the data file is a plain disk and the point is no longer needed.
+// which blocks the data file holds (see docs/dev/formats/clone.md). The checksum file has a
+// checksum for each of those blocks, which every read verifies (see integrity). Once every block is
+// in the overlay (see Fill), the data file is a plain disk and the point is no longer needed.
 //
 // # Durability
 //

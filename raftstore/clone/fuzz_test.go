@@ -103,9 +103,9 @@ func TestMapDamage(t *testing.T) {
 	}
 }
 
-// TestSpecification compares docs/formats/clone.md with the code.
+// TestSpecification compares docs/dev/formats/clone.md with the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/formats/clone.md")
+	b, err := os.ReadFile("../../docs/dev/formats/clone.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestSpecification(t *testing.T) {
 		"sumsStart": sumsStart, "sumBytes": sumBytes,
 	} {
 		if row := "| `" + name + "` | " + strconv.Itoa(value) + " |"; !strings.Contains(string(b), row) {
-			t.Errorf("docs/formats/clone.md lacks %q", row)
+			t.Errorf("docs/dev/formats/clone.md lacks %q", row)
 		}
 	}
 

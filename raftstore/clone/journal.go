@@ -13,7 +13,7 @@ import (
 // ErrDamaged means that the files of a clone are corrupt.
 var ErrDamaged = errors.New("clone is damaged")
 
-// Layout of a map; docs/formats/clone.md has the tables.
+// Layout of a map; docs/dev/formats/clone.md has the tables.
 const (
 	mapMagic     = "WEIRCLM"
 	mapVersion   = 2 // version 1 has no checksum file

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Layout of a checksum file; docs/formats/clone.md has the tables.
+// Layout of a checksum file; docs/dev/formats/clone.md has the tables.
 const (
 	sumsMagic       = "WEIRCLS\x01"
 	sumsHeaderBytes = 60

@@ -151,7 +151,7 @@ func TestEraseAppliesOnce(t *testing.T) {
 	}
 }
 
-// The policy and the marker are given as docs/formats/store.md specifies them.
+// The policy and the marker are given as docs/dev/formats/store.md specifies them.
 func TestStoredEraseMarker(t *testing.T) {
 	r := records{fs: vfs.NewMem(), dir: "/", spec: Spec{Kind: Block, Policy: "erase"}}
 	name := "/00000000-0000-0000-0000-000000000000.shown"

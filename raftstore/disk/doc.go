@@ -5,7 +5,7 @@
 // N`, or `applying N→M` with the list of blocks being rewritten. The list is durable before the
 // first block is written, so recovery from a crash simply rewrites all listed blocks from point M.
 // The sidecar of a raw file is stored next to it. Other sidecars are in the node's directory.
-// docs/formats/store.md specifies the format.
+// docs/dev/formats/store.md specifies the format.
 //
 // Before a disk is written, the blocks that will change are read, and their hashes (leaves) are
 // compared with the point that the disk should hold. A difference means that another program has

@@ -15,7 +15,7 @@ import (
 
 // Left describes the disk of a volume that a node has most recently detached at a recovery point.
 // The cluster forgets a detached disk, so this is how the destination of a cutover finds its disks.
-// See docs/formats/store.md.
+// See docs/dev/formats/store.md.
 type Left struct {
 	ID    ident.UUID  `json:"id"`
 	Kind  Kind        `json:"kind"`

@@ -13,7 +13,7 @@ import (
 )
 
 // The record of a detached disk is read and written as in testdata/left.json, which has the format
-// of docs/formats/store.md.
+// of docs/dev/formats/store.md.
 func TestLeftFormat(t *testing.T) {
 	fixture, err := os.ReadFile("testdata/left.json")
 	dir, v := t.TempDir(), ident.VolumeID{UUID: ident.NewUUID()}

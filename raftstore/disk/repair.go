@@ -17,7 +17,7 @@ var ErrNoPoint = errkind.Invalid.Errorf("the disk holds no recovery point")
 type Repair struct {
 	Found Report // the comparison before the repair
 	After Report // the comparison afterwards; zero if nothing differed
-	Saved string // file with the overwritten blocks (formats/store.md, 4.1); empty if there were none
+	Saved string // file with the overwritten blocks (docs/dev/formats/store.md, 4.1); empty if there were none
 }
 
 // Repair compares the whole disk with the point that it should hold, saves the blocks that differ,

@@ -21,7 +21,7 @@ func (r *records) savedPath() string {
 	return r.sidecarPath() + savedInfix + time.Now().UTC().Format("20060102T150405.000000000")
 }
 
-// Constants of the file format for saved blocks. See docs/formats/store.md.
+// Constants of the file format for saved blocks. See docs/dev/formats/store.md.
 const (
 	savedInfix     = "-saved-"
 	savedVersion   = 1

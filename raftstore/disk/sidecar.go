@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Constants of the sidecar format. See docs/formats/store.md.
+// Constants of the sidecar format. See docs/dev/formats/store.md.
 const (
 	sidecarVersion  = 1
 	sidecarBytesMax = 256 << 20

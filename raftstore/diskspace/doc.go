@@ -11,6 +11,6 @@
 // finds no space freezes the FS. From then on nothing reaches the disk, as if the process had
 // crashed at that moment. Callers must check Frozen before they treat a write as durable.
 //
-// A failed sync is not retried, because earlier writes may have been lost (docs/formats/store.md,
-// section 5). Its error is returned to the caller.
+// A failed sync is not retried, because earlier writes may have been lost
+// (docs/dev/formats/store.md, section 5). Its error is returned to the caller.
 package diskspace

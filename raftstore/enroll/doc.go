@@ -12,5 +12,5 @@
 // used it. The same machine may repeat the request if the response was lost, but no other machine
 // can use the token.
 //
-// docs/formats/token.md specifies the token and the two messages.
+// docs/dev/formats/token.md specifies the token and the two messages.
 package enroll

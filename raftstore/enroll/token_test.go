@@ -96,9 +96,9 @@ func TestMessage(t *testing.T) {
 	}
 }
 
-// TestSpecification compares docs/formats/token.md with the code.
+// TestSpecification compares docs/dev/formats/token.md with the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/formats/token.md")
+	b, err := os.ReadFile("../../docs/dev/formats/token.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,13 +109,13 @@ func TestSpecification(t *testing.T) {
 		fmt.Sprintf("| `Protocol` | `%s` |", Protocol), fmt.Sprintf("| `messageMax` | %d |", messageMax),
 	} {
 		if !strings.Contains(string(b), "\n"+row) {
-			t.Errorf("docs/formats/token.md has no row %q", row)
+			t.Errorf("docs/dev/formats/token.md has no row %q", row)
 		}
 	}
 
 	for n, role := range roles {
 		if !strings.Contains(string(b), fmt.Sprintf("%d %s", n, role)) {
-			t.Errorf("docs/formats/token.md does not say that role %d is %s", n, role)
+			t.Errorf("docs/dev/formats/token.md does not say that role %d is %s", n, role)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 // Package index is a node's snapshot index. It maps a volume, a block and a recovery point to the
 // frame of a store pack that holds the block, at a cost that is independent of the number of
-// points. docs/formats/store.md specifies the keys and values.
+// points. docs/dev/formats/store.md specifies the keys and values.
 //
 // A volume is divided into slots of 64 KiB. The index has one entry for each slot and each point
 // that changed it. The entry holds the hash (leaf), class and location of all 16 blocks at that

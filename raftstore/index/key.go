@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The first byte of a key is its type. docs/formats/store.md has the full table. Numbers in keys
-// are big-endian.
+// The first byte of a key is its type. docs/dev/formats/store.md has the full table. Numbers in
+// keys are big-endian.
 const (
 	keyFormat     = 'f' // format version and allocated volume numbers
 	keyPoint      = 'p' // group, number: a point

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestSpecification compares the constants of docs/formats/store.md with the code.
+// TestSpecification compares the constants of docs/dev/formats/store.md with the code.
 func TestSpecification(t *testing.T) {
-	text, err := os.ReadFile("../../docs/formats/store.md")
+	text, err := os.ReadFile("../../docs/dev/formats/store.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Package keys encrypts a provider node's data at rest with AES-256-GCM. A Ring holds the data keys
 // of the node's groups. Each data key is wrapped (encrypted) with a key file, or by a command that
 // calls a key management service. Every ciphertext names its group and data key.
-// docs/formats/keys.md specifies the formats.
+// docs/dev/formats/keys.md specifies the formats.
 //
 // Each node has its own ring, so the replicas of a group use different data keys. A data key is
 // durable in the ring before it encrypts anything, and is never removed. Data can therefore be

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes in the ciphertext format. See docs/formats/keys.md, section 1.
+// Sizes in the ciphertext format. See docs/dev/formats/keys.md, section 1.
 const (
 	KeyBytes         = 32
 	encryptedVersion = 1

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Constants of the ring's file format. See docs/formats/keys.md, section 2.
+// Constants of the ring's file format. See docs/dev/formats/keys.md, section 2.
 const (
 	ringMagic       = "WEIRKEYS"
 	ringVersion     = 1

@@ -17,9 +17,9 @@ func withSum(b []byte) []byte {
 	return b
 }
 
-// TestSpecification compares the constants of docs/formats/keys.md with the code.
+// TestSpecification compares the constants of docs/dev/formats/keys.md with the code.
 func TestSpecification(t *testing.T) {
-	text, err := os.ReadFile("../../docs/formats/keys.md")
+	text, err := os.ReadFile("../../docs/dev/formats/keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@
 //
 // The leader proposes a Command, the Raft log carries its canonical encoding, and every node
 // applies it. Raft snapshots are deterministic: the same State always encodes to the same bytes.
-// docs/formats/meta.md specifies both encodings.
+// docs/dev/formats/meta.md specifies both encodings.
 //
 // Errors wrap the sentinels of package rpc, so that they keep their meaning when they are sent to a
 // remote caller.

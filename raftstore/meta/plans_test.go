@@ -16,7 +16,7 @@ func documentChange(key, before, after string) DocumentChange {
 }
 
 // The fixture is a snapshot of release 0.3.0. The commands must keep the encoding of
-// docs/formats/meta.md.
+// docs/dev/formats/meta.md.
 func TestStoredMachinesAndPlans(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestSpecification holds the tables of docs/formats/meta.md against the code.
+// TestSpecification holds the tables of docs/dev/formats/meta.md against the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/formats/meta.md")
+	b, err := os.ReadFile("../../docs/dev/formats/meta.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestSpecification(t *testing.T) {
 	has := func(row string) {
 		t.Helper()
 		if !strings.Contains(text, "\n"+row) {
-			t.Errorf("docs/formats/meta.md has no row that begins with %q", row)
+			t.Errorf("docs/dev/formats/meta.md has no row that begins with %q", row)
 		}
 	}
 

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Constants of the landing log's segment format. See docs/formats/store.md, section 1.1.
+// Constants of the landing log's segment format. See docs/dev/formats/store.md, section 1.1.
 const (
 	segmentVersion   = 2 // a store without encryption still writes version 1
 	segmentHeadBytes = 64

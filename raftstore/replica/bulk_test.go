@@ -190,7 +190,7 @@ func TestBulkRandom(t *testing.T) {
 	linked := 0
 	for i := range 12 {
 		// A rebuild may leave out the points after a branch that brings back a deleted volume; see
-		// docs/formats/store.md, section 3.6.
+		// docs/dev/formats/store.md, section 3.6.
 		src.step(len(keep) > 2, slices.DeleteFunc(slices.Clone(keep), src.hasDeletedVolumeOf))
 		for _, v := range src.volumes {
 			if len(v.content) > bulkBytes && len(v.content) <= 2<<20 && (i == 0 || src.rng.IntN(3) > 0) {

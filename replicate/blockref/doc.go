@@ -1,6 +1,6 @@
 // Package blockref implements the deduplication protocol. A gateway finds out which blocks the
 // provider already stores, and sends a pack without them. The provider is said to lend those
-// blocks, and the pack to borrow them. docs/formats/lending.md specifies the protocol, and the
+// blocks, and the pack to borrow them. docs/dev/formats/lending.md specifies the protocol, and the
 // Lending service of replicate/rpc carries it.
 //
 // The gateway queries by leaves, which are 64-bit block hashes and serve only to find candidates.

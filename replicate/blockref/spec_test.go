@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestSpecification checks the table of constants in docs/formats/lending.md against the code.
+// TestSpecification checks the table of constants in docs/dev/formats/lending.md against the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/formats/lending.md")
+	b, err := os.ReadFile("../../docs/dev/formats/lending.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,6 @@
 // Package blocksync makes a disk at the source site equal to a volume at a recovery point, and
-// spares the link. It has both ends of the service Blocks, which docs/formats/restore.md specifies.
+// spares the link. It has both ends of the service Blocks, which docs/dev/formats/restore.md
+// specifies.
 //
 // Every comparison of a local volume with a point is a Source.Scan. It compares sums over spans of
 // blocks from coarse to fine, and divides only the spans that differ. The last step compares two

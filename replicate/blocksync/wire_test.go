@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// The values follow from docs/formats/restore.md.
+// The values follow from docs/dev/formats/restore.md.
 func TestWireFormat(t *testing.T) {
 	if got := hex.EncodeToString(encodeRuns(runsOf([]int64{2, 3, 4, 305}))); got != "0203ac0201" {
 		t.Errorf("runs: %s", got)

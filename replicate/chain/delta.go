@@ -11,7 +11,7 @@ import (
 
 // A commit lists every volume of its group, and its digest covers them all. When the previous
 // commit is available, a commit is sent and stored as a delta, which omits the volume entries that
-// are identical in both. docs/formats/meta.md specifies both encodings.
+// are identical in both. docs/dev/formats/meta.md specifies both encodings.
 const (
 	deltaFlag = 0x80 // in the version byte
 	deltaFrom = 512  // bytes; a shorter commit is never encoded as a delta

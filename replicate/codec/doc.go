@@ -1,5 +1,5 @@
 // Package codec encodes the changes of an epoch as packs, and decodes them again.
-// docs/formats/pack.md specifies the format.
+// docs/dev/formats/pack.md specifies the format.
 //
 // The Encoder compares the new content of each written range with the old content, classifies the
 // change, and writes tokens. A token is a run of literal bytes followed by a copy. The source of a
@@ -35,10 +35,11 @@
 // one for rebuilt programs (approximate.go).
 //
 // The index of earlier content can be saved and loaded (indexwriter.go, indexreader.go).
-// docs/formats/index.md specifies that file.
+// docs/dev/formats/index.md specifies that file.
 //
 // To add an encoding, define an op in format.go, write a search that produces matches for it (see
 // matcher.go, lookup.go and unpack.go), and handle the op in frameWriter.copy and decoder.apply.
 //
-// docs/decisions/encodings.md gives the reasons, costs and limits of the searches and encodings.
+// docs/dev/decisions/encodings.md gives the reasons, costs and limits of the searches and
+// encodings.
 package codec

@@ -29,8 +29,8 @@ const oldestFrameType = 1
 // splitFrameType is the first frame type that supports split columns.
 const splitFrameType = 3
 
-// Limits of the format, from docs/formats/pack.md. They bound the memory that a decoder allocates
-// and keeps.
+// Limits of the format, from docs/dev/formats/pack.md. They bound the memory that a decoder
+// allocates and keeps.
 const (
 	MaxColumnBytes  = 16 << 20 // all columns of a frame together, decompressed
 	MaxSegmentBytes = 1 << 20  // leaf blocks that the data chunks of a segment touch

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// The format of an index file, from docs/formats/index.md. A change to the choice of peaks, to
+// The format of an index file, from docs/dev/formats/index.md. A change to the choice of peaks, to
 // their fingerprint or to the layout of the table needs a new version.
 const (
 	indexMagic       = "WEIRINDX"

@@ -13,9 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSpecification checks the tables of docs/formats/pack.md against the code.
+// TestSpecification checks the tables of docs/dev/formats/pack.md against the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/formats/pack.md")
+	b, err := os.ReadFile("../../docs/dev/formats/pack.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,8 @@
 package codec
 
-// This file writes the tokens of a chunk; see sections 2.4 to 2.6 of docs/formats/pack.md. Every
-// token has a class field. In the first token of a chunk, that field has the class of the chunk. In
-// the other tokens, it has frameWriter.laterClass.
+// This file writes the tokens of a chunk; see sections 2.4 to 2.6 of docs/dev/formats/pack.md.
+// Every token has a class field. In the first token of a chunk, that field has the class of the
+// chunk. In the other tokens, it has frameWriter.laterClass.
 
 // tokens writes the tokens for content. The arguments are as for dataChunk, and class is the class
 // field of the first token.

@@ -10,7 +10,7 @@ import (
 )
 
 // A bulk pack carries whole slots of one volume as frames of the provider's store, so that a node
-// can keep the file as it is. Package storepack reads these frames. See docs/formats/pack.md,
+// can keep the file as it is. Package storepack reads these frames. See docs/dev/formats/pack.md,
 // section 3.
 const (
 	SlotBlocks    = 16

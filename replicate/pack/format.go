@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Constants of the format, from docs/formats/pack.md.
+// Constants of the format, from docs/dev/formats/pack.md.
 const (
 	MaxBytes        = 8 << 20 // a pack is never larger
 	HeaderBytes     = 16

@@ -95,7 +95,7 @@ func TestGrainSetsMustMatchBlocks(t *testing.T) {
 }
 
 func TestSpecifiedDetail(t *testing.T) {
-	spec, err := os.ReadFile("../../docs/formats/local-copy.md")
+	spec, err := os.ReadFile("../../docs/dev/formats/local-copy.md")
 	if want := fmt.Sprintf("%.15x", appendDetail(nil, sample(), 1, 1)); err != nil || !bytes.Contains(spec, []byte(want)) {
 		t.Errorf("the specification lacks the example %s: %v", want, err)
 	}

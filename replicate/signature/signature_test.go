@@ -22,7 +22,7 @@ func sample() []byte {
 
 // Gateways and nodes of different releases must compute the same hashes.
 func TestSpecifiedExample(t *testing.T) {
-	spec, err := os.ReadFile("../../docs/formats/local-copy.md")
+	spec, err := os.ReadFile("../../docs/dev/formats/local-copy.md")
 	s := Of(sample(), 1)
 	if want := fmt.Sprintf("%x", s[:8]); err != nil || !bytes.Contains(spec, []byte(want)) || !s.Compressible() {
 		t.Errorf("the specification lacks the example %s: %v", want, err)

@@ -45,7 +45,7 @@ func TestReplaceSection(t *testing.T) {
 
 // The page has a section for each job of make bench, and no table outside those sections.
 func TestMakeBenchProducesEveryTable(t *testing.T) {
-	const page = "../../docs/benchmarks.md"
+	const page = "../../docs/dev/benchmarks.md"
 	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func measureDemo(ctx context.Context, o options) (string, error) {
 	if o.out == "" {
 		return table.String(), nil
 	}
-	return table.String(), os.WriteFile(filepath.Join(filepath.Dir(o.out), "images", "classes.svg"), classPlot(sums), 0o644)
+	return table.String(), os.WriteFile(filepath.Join(filepath.Dir(o.out), "..", "images", "classes.svg"), classPlot(sums), 0o644)
 }
 
 // classPlot draws a bar for each class, of which the part that was sent is solid.

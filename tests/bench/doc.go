@@ -70,8 +70,8 @@
 //
 // # Other benchmarks
 //
-// docs/benchmarks.md has the tables of the jobs that make bench runs. Run the other jobs and the
-// following commands before and after a change to the code that they measure.
+// docs/dev/benchmarks.md has the tables of the jobs that make bench runs. Run the other jobs and
+// the following commands before and after a change to the code that they measure.
 //
 // Databases at a higher rate or beside busy cores, the life of a VM with ten times the data, and an
 // hour with 400 machines:

@@ -127,7 +127,7 @@ func TestSpeedChartBars(t *testing.T) {
 
 // The chart in the manual shows the table in the manual.
 func TestSpeedChartIsCurrent(t *testing.T) {
-	table, err := readSection("../../docs/benchmarks.md", "link-speed")
+	table, err := readSection("../../docs/dev/benchmarks.md", "link-speed")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,18 +137,18 @@ func TestSpeedChartIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	chart, err := os.ReadFile("../../docs/images/speed.svg")
+	chart, err := os.ReadFile("../../docs/dev/images/speed.svg")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(chart, []byte(speedChart(bars))) {
-		t.Error("docs/images/speed.svg differs from the table of the job link-speed")
+		t.Error("docs/dev/images/speed.svg differs from the table of the job link-speed")
 	}
 }
 
 // The README's table repeats rows of the job's table, including the worst case.
 func TestReadmeQuotesLinkSpeed(t *testing.T) {
-	table, err := readSection("../../docs/benchmarks.md", "link-speed")
+	table, err := readSection("../../docs/dev/benchmarks.md", "link-speed")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,19 +52,19 @@ func speedBars(table string) ([]speedBar, error) {
 }
 
 // publishLinkSpeed draws a table of the job as images/speed.svg beside the file out, and quotes it
-// in the README one directory higher.
+// in the README two directories higher.
 func publishLinkSpeed(out, table string) error {
 	bars, err := speedBars(table)
 	if err != nil {
 		return err
 	}
 
-	docs := filepath.Dir(out)
-	if err := os.WriteFile(filepath.Join(docs, "images", "speed.svg"), []byte(speedChart(bars)), 0o644); err != nil {
+	dir := filepath.Dir(out)
+	if err := os.WriteFile(filepath.Join(dir, "images", "speed.svg"), []byte(speedChart(bars)), 0o644); err != nil {
 		return err
 	}
 
-	path := filepath.Join(docs, "..", "README.md")
+	path := filepath.Join(dir, "..", "..", "README.md")
 	readme, err := os.ReadFile(path)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ var (
 
 const module = "github.com/weirstor/weir/"
 
-// public are the packages that docs/architecture.md offers to other programs.
+// public are the packages that docs/dev/architecture.md offers to other programs.
 var public = []string{"target", "target/nbd", "target/iscsi", "target/nbd/client", "admin/api", "admin/calls", "admin/client"}
 
 // offeredByClient are the names in admin/client that a program needs to make any call.

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Kinds of run in the stream of a short pack (docs/formats/pack.md, 2.10). The kind of a column is
-// its index.
+// Kinds of run in the stream of a short pack (docs/dev/formats/pack.md, 2.10). The kind of a column
+// is its index.
 const (
 	kindHead     = 9
 	kindHeadSize = 10

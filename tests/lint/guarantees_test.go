@@ -16,11 +16,11 @@ var (
 	testsOfPackage   = regexp.MustCompile("`([a-z0-9/]+)` ((?:Test\\w+(?:, )?)+)")
 )
 
-// TestGuarantees checks docs/guarantees.md against the code. Each test that the page names exists,
-// each guarantee has a test in the quick tier, and each guarantee that a comment cites is on the
-// page.
+// TestGuarantees checks docs/dev/guarantees.md against the code. Each test that the page names
+// exists, each guarantee has a test in the quick tier, and each guarantee that a comment cites is
+// on the page.
 func TestGuarantees(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "guarantees.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "dev", "guarantees.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestGuarantees(t *testing.T) {
 	}
 
 	if len(known) == 0 {
-		t.Fatal("docs/guarantees.md has no guarantees")
+		t.Fatal("docs/dev/guarantees.md has no guarantees")
 	}
 
 	for _, f := range files {
@@ -71,7 +71,7 @@ func TestGuarantees(t *testing.T) {
 		for _, group := range f.Go.Comments {
 			for _, g := range guaranteeCited.FindAll([]byte(group.Text()), -1) {
 				if !known[string(g)] {
-					t.Errorf("%s cites %s, which docs/guarantees.md does not have", f.Path, g)
+					t.Errorf("%s cites %s, which docs/dev/guarantees.md does not have", f.Path, g)
 				}
 			}
 		}

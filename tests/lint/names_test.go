@@ -35,8 +35,8 @@ func TestNamesInPages(t *testing.T) {
 		}
 	}
 
-	if !checked["docs/architecture.md"] {
-		t.Error("docs/architecture.md links no name to its file")
+	if !checked["docs/dev/architecture.md"] {
+		t.Error("docs/dev/architecture.md links no name to its file")
 	}
 }
 

@@ -2,8 +2,11 @@ package packaged
 
 import (
 	"debug/buildinfo"
+	"io/fs"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -48,6 +51,7 @@ func TestReleaseFiles(t *testing.T) {
 	prints("cd tree/usr/share/man/man1; zcat weir.1.gz weir-protect.1.gz", ".TH WEIR 1", "WEIR PROTECT VM")
 	prints("cd tree/usr/share/doc/weir; zcat changelog.gz; cat CHANGELOG.md guide/upgrade.md",
 		"weir (1)", "## 0.1.0", "](guide/upgrade.md)", "](../CHANGELOG.md)")
+	checkManualLinks(t, filepath.Join(dir, "tree/usr/share/doc/weir"))
 
 	info, err := buildinfo.ReadFile(binary)
 	check(t, err)
@@ -57,4 +61,23 @@ func TestReleaseFiles(t *testing.T) {
 	}
 
 	prints("cat NOTICES.txt", components...)
+}
+
+// checkManualLinks checks that the manual in dir links only to files that the package has.
+func checkManualLinks(t *testing.T, dir string) {
+	t.Helper()
+	relativeLink := regexp.MustCompile(`\]\(([^):#\s]+)[)#]`)
+	check(t, filepath.WalkDir(dir, func(page string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(page) != ".md" {
+			return err
+		}
+
+		text, err := os.ReadFile(page)
+		for _, m := range relativeLink.FindAllStringSubmatch(string(text), -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), m[1])); err != nil {
+				t.Errorf("%s: broken link %s", page, m[1])
+			}
+		}
+		return err
+	}))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// operation is a row of the table "Resumable operations" in docs/architecture.md.
+// operation is a row of the table "Resumable operations" in docs/dev/architecture.md.
 type operation struct {
 	name    string   // as in the manual
 	daemons []string // that run during it
@@ -192,7 +192,7 @@ var operations = []operation{{
 }}
 
 func TestEveryOperationOfTheManualIsSwept(t *testing.T) {
-	page, err := os.ReadFile("../../docs/architecture.md")
+	page, err := os.ReadFile("../../docs/dev/architecture.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -93,7 +93,7 @@ func (r *report) summarize() {
 	r.printSlowest()
 	skipped := r.printSkips()
 	if r.later > 0 {
-		r.printf("\n%d more tests run only in a later tier; see docs/testing.md.\n", r.later)
+		r.printf("\n%d more tests run only in a later tier; see docs/dev/testing.md.\n", r.later)
 	}
 
 	r.printf("\nBuilding took %v and testing took %v.\n", r.buildTime.Round(time.Second), r.testTime.Round(time.Second))

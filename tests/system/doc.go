@@ -3,5 +3,5 @@
 // `make system` runs the quick tier.
 //
 // The flags -rounds, -cluster-rounds and -nemesis-rounds set how many faults the crash, cluster and
-// nemesis tests inject. docs/testing.md explains seeds and prerequisites.
+// nemesis tests inject. docs/dev/testing.md explains seeds and prerequisites.
 package system

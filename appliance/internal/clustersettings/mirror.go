@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// settings is the content of backup.ClusterFile, which docs/formats/admin.md specifies.
+// settings is the content of backup.ClusterFile, which docs/dev/formats/admin.md specifies.
 type settings struct {
 	MinimumDays uint32              `json:"minimum_days,omitempty"`
 	Hosts       []host              `json:"hosts,omitempty"`

@@ -23,7 +23,7 @@ import (
 const settingsBytesMax = 32 << 20
 
 // groupSettings is what an operator or a host has set for a group, apart from the access rules. It
-// accompanies the group from one gateway to the next. docs/formats/settings.md specifies it.
+// accompanies the group from one gateway to the next. docs/dev/formats/settings.md specifies it.
 type groupSettings struct {
 	Portable
 	Sync     *settings.SyncMode `json:"sync,omitempty"`

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	alertsFile      = "alerts.json" // in the admin directory; see docs/formats/admin.md
+	alertsFile      = "alerts.json" // in the admin directory; see docs/dev/formats/admin.md
 	alertsFileBytes = 8 << 20
 	asideSuffix     = ".damaged"
 )

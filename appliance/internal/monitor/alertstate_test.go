@@ -17,7 +17,7 @@ import (
 )
 
 // The state of an incident is read and written as in testdata/alerts.json, which has the format of
-// docs/formats/admin.md.
+// docs/dev/formats/admin.md.
 func TestAlertStateFormat(t *testing.T) {
 	p := &daemon.Process{
 		Role:     api.RoleProvider,

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	receiversFile      = "receivers.json" // in the admin directory; see docs/formats/admin.md
+	receiversFile      = "receivers.json" // in the admin directory; see docs/dev/formats/admin.md
 	receiversFileBytes = 32 << 20
 	receiversVersion   = 1
 	receiversMax       = 16

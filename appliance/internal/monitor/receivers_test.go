@@ -13,7 +13,7 @@ import (
 )
 
 // The receivers are read and written as in testdata/receivers.json, which has the format of
-// docs/formats/admin.md.
+// docs/dev/formats/admin.md.
 func TestReceiversFormat(t *testing.T) {
 	a := &Alerter{proc: &daemon.Process{}}
 	a.proc.Config.Data = t.TempDir()

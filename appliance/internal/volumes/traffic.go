@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// The files are in the admin directory; see docs/formats/admin.md.
+	// The files are in the admin directory; see docs/dev/formats/admin.md.
 	trafficFile      = "traffic.json"
 	activityFile     = "activity.json"
 	trafficFileBytes = 64 << 20

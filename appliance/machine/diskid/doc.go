@@ -2,6 +2,6 @@
 // its storage.
 //
 // The IDs are stored in the domain's metadata, so they follow a migration. Each recovery point has
-// them too, and a domain that is defined from a point inherits them. docs/formats/vm.md specifies
-// the record.
+// them too, and a domain that is defined from a point inherits them. docs/dev/formats/vm.md
+// specifies the record.
 package diskid

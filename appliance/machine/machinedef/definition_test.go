@@ -129,7 +129,7 @@ func TestDetect(t *testing.T) {
 	}
 }
 
-// The fixture is a definition as release 0.3.0 stores it (docs/formats/recovery.md).
+// The fixture is a definition as release 0.3.0 stores it (docs/dev/formats/recovery.md).
 func TestStoredForm(t *testing.T) {
 	stored := strings.TrimSpace(sample(t, "stored-0.3.0.json"))
 	want := samples["db.xml"].want

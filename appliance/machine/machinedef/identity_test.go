@@ -121,7 +121,7 @@ func TestImpossiblePositionsAreRefused(t *testing.T) {
 	}
 }
 
-// The fixture has the fields that release 0.4.0 added (docs/formats/recovery.md).
+// The fixture has the fields that release 0.4.0 added (docs/dev/formats/recovery.md).
 func TestStoredFormWithPositions(t *testing.T) {
 	want := Definition{
 		CPUs:        8,

@@ -10,7 +10,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 )
 
-// The fixture is the start of the volume of a TPM with the state "sealed" (docs/formats/vm.md).
+// The fixture is the start of the volume of a TPM with the state "sealed" (docs/dev/formats/vm.md).
 func TestSeed(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
 	host := Host(t.TempDir())

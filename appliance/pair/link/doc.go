@@ -7,7 +7,7 @@
 // is never sent.
 //
 // A Link is one control connection, which carries JSON messages, and several data connections,
-// which carry the mirror's own protocol. docs/formats/pair.md specifies the messages.
+// which carry the mirror's own protocol. docs/dev/formats/pair.md specifies the messages.
 //
 // # The link has its own keys
 //

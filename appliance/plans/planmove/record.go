@@ -22,7 +22,7 @@ const (
 // patience is how long the node and a gateway wait for each other.
 const patience = time.Minute
 
-// Record is one attempt to cut machines over. It is specified in docs/formats/recovery.md.
+// Record is one attempt to cut machines over. It is specified in docs/dev/formats/recovery.md.
 type Record struct {
 	Attempt  string    `json:"attempt"`
 	Began    time.Time `json:"began"`

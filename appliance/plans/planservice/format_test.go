@@ -13,8 +13,8 @@ import (
 )
 
 // The fixtures have every field of the documents of release 0.3.0, and those for the members, power
-// states and networks of release 0.5.0 (docs/formats/recovery.md). None may be lost when a document
-// is rewritten.
+// states and networks of release 0.5.0 (docs/dev/formats/recovery.md). None may be lost when a
+// document is rewritten.
 func TestStoredDocuments(t *testing.T) {
 	checkStoredDocuments(t, "0.3.0")
 	checkStoredDocuments(t, "0.5.0")

@@ -21,7 +21,7 @@ const (
 )
 
 // planRecord is the document plan/NAME. Both kinds of document are specified in
-// docs/formats/recovery.md.
+// docs/dev/formats/recovery.md.
 type planRecord struct {
 	Plan     api.RecoveryPlan  `json:"plan"`
 	Source   string            `json:"source"`

@@ -22,9 +22,9 @@ const (
 	periodMax     = 366 * 24 * time.Hour
 )
 
-// checkRecord is the content of checks.json, which docs/formats/rounds.md specifies. It is separate
-// from the record, because the partner in a pair may be of a release that refuses unknown fields
-// there. Its slices are replaced, never modified.
+// checkRecord is the content of checks.json, which docs/dev/formats/rounds.md specifies. It is
+// separate from the record, because the partner in a pair may be of a release that refuses unknown
+// fields there. Its slices are replaced, never modified.
 type checkRecord struct {
 	Period      float64             `json:"compare_every_seconds,omitempty"`
 	PausedUntil time.Time           `json:"paused_until,omitzero"`

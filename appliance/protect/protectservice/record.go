@@ -20,8 +20,8 @@ const (
 	recordVersion = 1
 )
 
-// record is the content of protection.json, which docs/formats/rounds.md specifies. Its slices are
-// replaced, never modified.
+// record is the content of protection.json, which docs/dev/formats/rounds.md specifies. Its slices
+// are replaced, never modified.
 type record struct {
 	Version int `json:"version"`
 	api.ProtectionSettings

@@ -35,7 +35,7 @@ func TestRecordVersion1(t *testing.T) {
 		t.Errorf("error %v; the record is written as:\n%s", err, written)
 	}
 
-	spec := mustRead(t, "../../../docs/formats/rounds.md")
+	spec := mustRead(t, "../../../docs/dev/formats/rounds.md")
 	for _, field := range regexp.MustCompile(`(?m)^  "(\w+)":`).FindAllSubmatch(stored, -1) {
 		if !bytes.Contains(spec, []byte("`"+string(field[1])+"`")) {
 			t.Errorf("the specification lacks the field %s", field[1])

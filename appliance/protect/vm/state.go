@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
-// state is what a Source remembers across restarts. It is specified in docs/formats/vm.md.
+// state is what a Source remembers across restarts. It is specified in docs/dev/formats/vm.md.
 type state struct {
 	// Last is the VM as of its latest round. It is kept only with plain QMP, which cannot describe
 	// a stopped VM.

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// The file and the bitmap's name are those of docs/formats/vm.md.
+// The file and the bitmap's name are those of docs/dev/formats/vm.md.
 func TestStoredFormat(t *testing.T) {
 	vda := disk{
 		SourceDisk: api.SourceDisk{Name: "vda", Size: 4096, BlockSize: 512},
@@ -48,7 +48,7 @@ func TestStoredFormat(t *testing.T) {
 			Wanted: true,
 		}},
 	} {
-		vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
+		vmtest.CheckSpecified(t, fixture, "../../../docs/dev/formats/vm.md")
 		dir := t.TempDir()
 		content, err := os.ReadFile(fixture)
 		if err := errors.Join(err, os.WriteFile(string(stateFile(dir)), content, 0o600)); err != nil {

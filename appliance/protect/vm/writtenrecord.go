@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// storedBaseline is an entry of restored.json, which docs/formats/vm.md specifies. Without that
+// storedBaseline is an entry of restored.json, which docs/dev/formats/vm.md specifies. Without that
 // file, a restart before the first round after a restore would lead to a full read, which takes any
 // remaining damage for the VM's own writes.
 type storedBaseline struct {

@@ -20,6 +20,6 @@
 // A worker continues from the record after an interruption or a restart. It writes only to a VM
 // that has the guard, or whose images are still those of the undo snapshot. The safety of a
 // half-restored VM depends on the guard alone: if the record is lost, repeating the request
-// finishes the restore. A worker always compares the images in full. docs/formats/restore.md
+// finishes the restore. A worker always compares the images in full. docs/dev/formats/restore.md
 // specifies the record.
 package restoremachine

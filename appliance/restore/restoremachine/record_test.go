@@ -22,7 +22,7 @@ func TestRecordFormat(t *testing.T) {
 		t.Errorf("the record becomes %s: %v", again, err)
 	}
 
-	page, _ := os.ReadFile("../../../docs/formats/restore.md")
+	page, _ := os.ReadFile("../../../docs/dev/formats/restore.md")
 	for _, member := range regexp.MustCompile(`"(\w+)":`).FindAllStringSubmatch(string(stored), -1) {
 		if !bytes.Contains(page, []byte("`"+member[1]+"`")) {
 			t.Errorf("the specification lacks the member %s", member[1])

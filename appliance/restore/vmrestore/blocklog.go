@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// blockLog is a file of encrypted ranges of a disk, as docs/formats/failback.md specifies.
+// blockLog is a file of encrypted ranges of a disk, as docs/dev/formats/failback.md specifies.
 type blockLog struct {
 	Path  string `json:"path"`
 	Bytes int64  `json:"bytes"` // that are durable; a crash may have left more

@@ -17,5 +17,5 @@
 //
 // Release removes the guard. The package keeps no other durable state, so each function can be
 // repeated after a crash, also with another point. The caller pins the points, and runs only one
-// function at a time for a domain. docs/formats/restore.md specifies the guard.
+// function at a time for a domain. docs/dev/formats/restore.md specifies the guard.
 package vmrestore

@@ -38,7 +38,7 @@ type Checkpoints struct {
 	Latest   *Checkpoint `json:"latest,omitempty"`   // after the last successful Sync
 }
 
-// Checkpoint is a state of a domain, as docs/formats/failback.md specifies.
+// Checkpoint is a state of a domain, as docs/dev/formats/failback.md specifies.
 type Checkpoint struct {
 	Definition string                 `json:"definition"`
 	Images     map[string]*savedImage `json:"images"` // by vm.Storage.Source; nil for a drive that no Sync has compared

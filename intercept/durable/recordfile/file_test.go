@@ -56,7 +56,7 @@ func TestFormat(t *testing.T) {
 			t.Errorf("%s is written as:\n%s", path, got)
 		}
 	}
-	spec := strings.ReplaceAll(string(content(t, "../../../docs/formats/README.md")), "\n    ", "\n")
+	spec := strings.ReplaceAll(string(content(t, "../../../docs/dev/formats/README.md")), "\n    ", "\n")
 	if !strings.Contains(spec, string(want)) {
 		t.Error("the example in the specification differs")
 	}

@@ -30,7 +30,7 @@ type Claims struct {
 
 const claimBytesMax = 64 << 10
 
-// claim is the content of a claim file. See docs/formats/store.md.
+// claim is the content of a claim file. See docs/dev/formats/store.md.
 type claim struct {
 	Place   string        `json:"place"`
 	Group   ident.GroupID `json:"group"`

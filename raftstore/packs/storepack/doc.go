@@ -1,6 +1,6 @@
 // Package storepack stores a node's own copy of volume content in append-only files called store
 // packs. A pack consists of frames, each with up to 16 neighbouring changed blocks of one volume at
-// one recovery point. docs/formats/store.md specifies the format.
+// one recovery point. docs/dev/formats/store.md specifies the format.
 //
 // A frame holds whole blocks or deltas, compressed together if that saves space, and records their
 // volume, point, addresses, hashes (leaves) and classes. The snapshot index, which locates blocks

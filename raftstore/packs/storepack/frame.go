@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Constants of the frame format. See docs/formats/store.md.
+// Constants of the frame format. See docs/dev/formats/store.md.
 const (
 	SlotBlocks     = pack.SlotBlocks             // blocks per slot
 	SlotBytes      = SlotBlocks * leaf.BlockSize // 64 KiB of a volume, aligned

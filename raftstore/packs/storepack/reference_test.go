@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// The fixtures follow docs/formats/store.md, and must never change.
+// The fixtures follow docs/dev/formats/store.md, and must never change.
 const (
 	headFixture      = "01 00000000 0900000000000000 02 05 0300 0000 01 0080 0000 02 0b00000000000000 02 0c00000000000000 02 0b00000000000000"
 	referenceFixture = headFixture + "07 10 e807 ac02 03 04 03"

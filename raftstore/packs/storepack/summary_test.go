@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The fixture was encoded from docs/formats/store.md. Whichever part of it is cut off, Repair must
-// produce it again.
+// The fixture was encoded from docs/dev/formats/store.md. Whichever part of it is cut off, Repair
+// must produce it again.
 func TestSummaryFormat(t *testing.T) {
 	stored, err := os.ReadFile("testdata/summary-0.5.0/00000005.heads")
 	if err != nil {

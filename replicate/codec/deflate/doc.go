@@ -26,7 +26,7 @@
 // # Gzip and zip files are sent as slices
 //
 // Sent as they are, rotated logs and archives would make up four fifths of the bytes of the night
-// workload (docs/benchmarks.md). Their deflate streams are long, and are split across extents,
+// workload (docs/dev/benchmarks.md). Their deflate streams are long, and are split across extents,
 // pieces and epochs. Each chunk therefore carries a self-contained slice of the stream, and nodes
 // keep no state between slices. A slice lists the places where the stream differs from what zlib
 // would have produced, so Weir does not have to imitate any other compressor.

@@ -8,7 +8,7 @@ const MaxSteps = 256
 
 // predictor predicts the next symbol that a zlib-like compressor writes, from the content and the
 // preceding symbols. Unlike a Compressor, it can start anywhere in a stream, and it continues from
-// the symbol that was actually written. docs/formats/pack.md specifies it.
+// the symbol that was actually written. docs/dev/formats/pack.md specifies it.
 type predictor struct {
 	level
 	content []byte

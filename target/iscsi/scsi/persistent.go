@@ -139,7 +139,7 @@ func (p *persistent) clone() persistent {
 	return c
 }
 
-// savedReservations is the record in the Store. It is specified in docs/formats/README.md.
+// savedReservations is the record in the Store. It is specified in docs/dev/formats/README.md.
 type savedReservations struct {
 	persistent
 	NoAPTPL      bool   `json:"no_aptpl,omitempty"`

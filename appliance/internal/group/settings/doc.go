@@ -6,6 +6,6 @@
 //   - A Loader fetches them from there after the gateway has taken the group.
 //   - A ProviderCopy keeps the settings that the cluster holds, and gives them to a cluster that has lost them.
 //
-// Package group stores all of these in the group's record. docs/formats/settings.md specifies the
-// copy at the nodes.
+// Package group stores all of these in the group's record. docs/dev/formats/settings.md specifies
+// the copy at the nodes.
 package settings

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// stateVersion is the version of State; docs/formats/admin.md describes it.
+// stateVersion is the version of State; docs/dev/formats/admin.md describes it.
 const stateVersion = 1
 
 // State is the part of an Engine that survives a restart: firing alerts, resolved alerts and

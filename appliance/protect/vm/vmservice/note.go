@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// note is the content of a sighting, which docs/formats/vm.md specifies. Another gateway has
+// note is the content of a sighting, which docs/dev/formats/vm.md specifies. Another gateway has
 // written it, so none of its paths is opened.
 type note struct {
 	Libvirt  string           `json:"libvirt,omitempty"`

@@ -33,10 +33,11 @@ func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
 	return load[R](s, recordfile.File(path))
 }
 
-// The fields are those of docs/formats/vm.md. A change would keep gateways from resuming their VMs.
+// The fields are those of docs/dev/formats/vm.md. A change would keep gateways from resuming their
+// VMs.
 func TestRecordFormat(t *testing.T) {
 	const fixture = "testdata/" + recordName
-	vmtest.CheckSpecified(t, fixture, "../../../../docs/formats/vm.md")
+	vmtest.CheckSpecified(t, fixture, "../../../../docs/dev/formats/vm.md")
 
 	want := record{
 		Identity:      "i",

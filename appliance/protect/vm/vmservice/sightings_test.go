@@ -92,7 +92,7 @@ func FuzzNote(f *testing.F) {
 
 func TestHandoverFormats(t *testing.T) {
 	for _, name := range []string{adoptionName, guardName} {
-		vmtest.CheckSpecified(t, "testdata/"+name, "../../../../docs/formats/vm.md")
+		vmtest.CheckSpecified(t, "testdata/"+name, "../../../../docs/dev/formats/vm.md")
 	}
 	if a, err := loadFixture[adoption](t, "testdata/"+adoptionName); err != nil || a.Holder != a.Group.UUID || a.Settings.Group.Weight != 2 {
 		t.Errorf("got %+v, %v", a, err)

@@ -17,6 +17,6 @@
 // appear.
 //
 // The record and the patch are in the group's directory, and move with it when a restore sets it
-// aside. docs/formats/write-log.md specifies them. A Reverter owns both files, and the goroutine
-// that finishes a revert after a restart.
+// aside. docs/dev/formats/write-log.md specifies them. A Reverter owns both files, and the
+// goroutine that finishes a revert after a restart.
 package reverter

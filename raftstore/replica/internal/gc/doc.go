@@ -6,8 +6,8 @@
 // dead. The Deleter deletes store packs without live blocks, after the index has been synced.
 //
 // The Compactor also examines each pack once when it has become cold. It replaces duplicates with
-// references and edited blocks with deltas, and compresses the rest harder. docs/decisions/store.md
-// explains the design.
+// references and edited blocks with deltas, and compresses the rest harder.
+// docs/dev/decisions/store.md explains the design.
 //
 // Wire packs and objects in the bucket are not deleted here, but by package raftstore when the
 // cluster has agreed to it.
@@ -15,9 +15,9 @@
 // # Each node compacts independently
 //
 // Each node decides the layout of its own store packs, so only the deletion of recovery points and
-// wire packs goes through Raft. The header of a frame and the references (docs/decisions/store.md)
-// beside its pack identify the index entries that can refer to it, so compaction needs no reverse
-// index.
+// wire packs goes through Raft. The header of a frame and the references
+// (docs/dev/decisions/store.md) beside its pack identify the index entries that can refer to it, so
+// compaction needs no reverse index.
 //
 // Limits: A pack with unreadable frames is kept until a scrub repairs it. Compaction waits while
 // its group is storing a large recovery point.

@@ -1,6 +1,6 @@
 // Package journal keeps the commits and wire packs of each group after they have been ingested, so
-// that a point which retention has deleted can be assembled again. docs/formats/journal.md
-// specifies the files, and docs/decisions/journal.md explains the design.
+// that a point which retention has deleted can be assembled again. docs/dev/formats/journal.md
+// specifies the files, and docs/dev/decisions/journal.md explains the design.
 //
 // A group's journal is a series of segments. Each begins after a point of the index, its base,
 // which the journal pins. It has one record for each later point, up to the next segment. A point

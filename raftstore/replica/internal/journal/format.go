@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes in the files; see docs/formats/journal.md.
+// Sizes in the files; see docs/dev/formats/journal.md.
 const (
 	recordVersion  = 1
 	recordBytes    = 64

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The fixture is a segment with one point, laid out from docs/formats/journal.md without this
+// The fixture is a segment with one point, laid out from docs/dev/formats/journal.md without this
 // package. Its payloads are plain words.
 func TestFormatOf070(t *testing.T) {
 	index, indexErr := os.ReadFile("testdata/0.7.0.index")
