@@ -30,13 +30,14 @@ install -D -m 644 "$here/deb/lintian-overrides" "$tree/usr/share/lintian/overrid
 
 doc=$tree/usr/share/doc/weir man=$tree/usr/share/man/man1
 install -D -m 644 -t "$doc" "$here/deb/copyright" "$top"/{CHANGELOG,SECURITY}.md "$top"/docs/*.md
-for dir in guide images reference runbooks; do
+for dir in guide images monitoring reference runbooks; do
 	install -D -m 644 -t "$doc/$dir" "$top/docs/$dir"/*
 done
 # Unlike in the source tree, these two pages are in the manual's directory.
 sed -E -i 's,\]\(docs/,](,g; s,\.\./((CHANGELOG|SECURITY)\.md),\1,g' "$doc"/*.md "$doc"/*/*.md
-# Links to pages that only the source tree has become plain text, as in the console.
-sed -E -z -i 's,\[([^][]*)\]\(((\.\./)?dev/|\.\./CONTRIBUTING\.md)[^)]*\),\1,g' "$doc"/*.md "$doc"/*/*.md
+sed -i 's,\.\./appliance/package/examples/,examples/,g' "$doc"/*/*.md
+# Links to files that only the source tree has become plain text, as in the console.
+sed -E -z -i 's,\[([^][]*)\]\((dev|\.\./dev|\.\./\.\.)/[^)]*\),\1,g' "$doc"/*.md "$doc"/*/*.md
 "${GO:-go}" -C "$here" run ./notices "$binary" >"$doc/NOTICES.txt"
 gzip -9n >"$doc/changelog.gz" <<CHANGELOG
 weir ($version) stable; urgency=medium
