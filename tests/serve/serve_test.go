@@ -69,7 +69,7 @@ func TestServeAfterPlainFailover(t *testing.T) {
 	s.shows(s.p1, "status", "weir failover gw1 --serve")
 	s.has(s.weir(s.p1, "failover gw1"), "weir failover gw1/main --serve")
 	s.run("qemu-io", "-f", "raw", s.path("standby/ds.img"), "-c", "write -P 2 0 1M")
-	page := guide.Follow(t, t.Context(), s.binary, "../runbooks/failover-volumes.md")
+	page := guide.Follow(t, t.Context(), s.binary, "../runbooks/site-lost.md", "Serve attached volumes")
 	page.On("p1", s.p1.Data)
 	page.Run("weir failover gw1 --serve")
 	s.holds(s.uri(s.gw2, "ds"), 2)

@@ -75,7 +75,7 @@ func (s lockSite) thinnedTo(most int) {
 func TestGuideLocks(t *testing.T) {
 	s := startLockSite(t)
 	good, node := s.write(1), s.nodes["p1"]
-	r := guide.Follow(t, s.ctx, weirBinary, "locks.md")
+	r := guide.Follow(t, s.ctx, weirBinary, "locks.md", "Set a lock", "After a break-in")
 	r.On("gw", s.gateway.Data)
 	r.On("p1", node.Data)
 	r.Replace("250G", "250M")

@@ -119,7 +119,7 @@ func TestGuideMachines(t *testing.T) {
 	wantCPUs(t, ctx, s.provider, 2)
 }
 
-// TestGuideFailoverEarlier follows failover-earlier.md and return.md. The machine comes back with
+// TestGuideFailoverEarlier follows failover-earlier.md and failback.md. The machine comes back with
 // the content and the hardware of the chosen point, and with what it has written since.
 //
 //weir:extra

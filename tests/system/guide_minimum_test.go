@@ -14,14 +14,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideMinimumRetention follows minimum-retention.md. Ordinary work raises no alarm, and
+// TestGuideMinimumRetention follows locks.md. Ordinary work raises no alarm, and
 // erasing the history does.
 //
 //weir:extra
 func TestGuideMinimumRetention(t *testing.T) {
 	s := startLockSite(t)
 	node := s.nodes["p1"]
-	r := guide.Follow(t, s.ctx, weirBinary, "minimum-retention.md")
+	r := guide.Follow(t, s.ctx, weirBinary, "locks.md", "Set the minimum retention")
 	r.On("gw", s.gateway.Data)
 	r.On("p1", node.Data)
 	s.write(1)

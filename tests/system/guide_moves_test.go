@@ -21,7 +21,7 @@ type moveSites struct {
 	*site
 	gw2  *harness.Daemon
 	page *guide.Reader
-	back *guide.Reader // return.md, with which both tests continue
+	back *guide.Reader // failback.md, with which both tests continue
 	disk string
 }
 
@@ -29,12 +29,12 @@ func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...
 	t.Helper()
 	testenv.Need(t, "qemu-img")
 	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name, sections...)}
-	back := []string{"Protect the server", "Bring it back"}
+	back := []string{"Have a gateway serve the volumes", "Fail back attached volumes"}
 	if name == "moving.md" { // that page serves the volumes itself
 		back = back[1:]
 	}
 
-	s.back = guide.Follow(t, ctx, weirBinary, "return.md", back...)
+	s.back = guide.Follow(t, ctx, weirBinary, "failback.md", back...)
 	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
@@ -65,13 +65,13 @@ func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 3, 4)
 }
 
-// TestGuideFailover follows failover-machines.md and return.md. The old gateway returns while the
+// TestGuideFailover follows site-lost.md and failback.md. The old gateway returns while the
 // server runs on its disk: it is fenced, and leaves that disk alone.
 //
 //weir:extra
 func TestGuideFailover(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startMoveSites(t, ctx, "../runbooks/failover-machines.md")
+	s := startMoveSites(t, ctx, "../runbooks/site-lost.md", "Fail over without a plan")
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main"); !strings.Contains(out, "--force") {
 		t.Errorf("while the gateway runs: %s", out)
 	}
@@ -109,7 +109,7 @@ func TestGuideFailover(t *testing.T) {
 	s.comesBack(t, ctx)
 }
 
-// TestGuideMoveAndBack follows moving.md and return.md. What the trial writes reaches neither the
+// TestGuideMoveAndBack follows moving.md and failback.md. What the trial writes reaches neither the
 // source nor the disk.
 //
 //weir:extra

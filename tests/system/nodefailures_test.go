@@ -156,14 +156,15 @@ func (m *machinePark) nothingLost(disk string) {
 	sameAsVolume(m.t, m.daemons["gw"], "web", filepath.Join(m.Dir, disk))
 }
 
-// TestGuideNodeFailures follows node-lost.md, majority-lost.md and bucket-lost.md: one cluster goes
-// through these failures while a host writes.
+// TestGuideNodeFailures follows node-failures.md: one cluster loses a node, its majority and its
+// bucket while a host writes.
 //
 //weir:full-only
 func TestGuideNodeFailures(t *testing.T) {
 	s3 := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)
-	m := newMachinePark(t, ctx, "../runbooks/node-lost.md")
+	const page = "../runbooks/node-failures.md"
+	m := newMachinePark(t, ctx, page, "A node or its disk is lost")
 	m.data["p2"] = smallDisk(t, ctx)
 	run(t, ctx, weirBinary, "cluster", "init", "--data", m.data["p1"], "--name", "p1")
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--bootstrap")
@@ -184,10 +185,10 @@ func TestGuideNodeFailures(t *testing.T) {
 	stage("a full disk")
 	m.loseNode()
 	stage("a lost node")
-	m.Open("../runbooks/majority-lost.md")
+	m.Open(page, "The majority is lost")
 	m.loseMajority()
 	stage("a lost majority")
-	m.Open("../runbooks/bucket-lost.md")
+	m.Open(page, "The bucket is unreachable or lost")
 	m.loseBucket(s3)
 	stage("a lost bucket")
 }
