@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// The limits in docs/iscsi.md match the code.
+// The limits in docs/dev/iscsi.md match the code.
 func TestDocumentedLimits(t *testing.T) {
-	text, err := os.ReadFile("../../docs/iscsi.md")
+	text, err := os.ReadFile("../../docs/dev/iscsi.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestDocumentedLimits(t *testing.T) {
 		fmt.Sprintf("MaxOutstandingR2T (ours is %d)", ourMaxR2T),
 	} {
 		if !strings.Contains(string(text), line) {
-			t.Errorf("docs/iscsi.md does not say %q", line)
+			t.Errorf("docs/dev/iscsi.md does not say %q", line)
 		}
 	}
 }

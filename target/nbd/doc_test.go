@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestDocumentedLimits compares docs/nbd.md with the code.
+// TestDocumentedLimits compares docs/dev/nbd.md with the code.
 func TestDocumentedLimits(t *testing.T) {
-	b, err := os.ReadFile("../../docs/nbd.md")
+	b, err := os.ReadFile("../../docs/dev/nbd.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestDocumentedLimits(t *testing.T) {
 		fmt.Sprintf("holds about %d KiB", parkedBytes>>10),
 	} {
 		if !strings.Contains(string(b), want) {
-			t.Errorf("docs/nbd.md does not say %q", want)
+			t.Errorf("docs/dev/nbd.md does not say %q", want)
 		}
 	}
 }

@@ -97,8 +97,8 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 
 var eachTest = flag.Bool("each-scsi-test", false, "TestNextSuiteOverISCSI runs each test of libiscsi by itself, of this Debian release too")
 
-// The libiscsi 1.20 test suite runs against a gateway, one family at a time. docs/iscsi.md says why
-// some are skipped.
+// The libiscsi 1.20 test suite runs against a gateway, one family at a time. docs/dev/iscsi.md
+// says why some are skipped.
 //
 //weir:full-only
 func TestNextSuiteOverISCSI(t *testing.T) {

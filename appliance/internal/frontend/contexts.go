@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// Weir's own NBD metadata contexts, which docs/nbd.md defines.
+// Weir's own NBD metadata contexts, which docs/dev/nbd.md defines.
 const (
 	classContext = "weir:class"
 	dirtyPrefix  = "weir:dirty:"

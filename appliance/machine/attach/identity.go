@@ -12,7 +12,7 @@ import (
 const identityPrefix = "weir:"
 
 // Describe returns the description of an export by which a host recognizes its content; see
-// docs/nbd.md. content must be equal for two connections only if the host may keep its cache
+// docs/dev/nbd.md. content must be equal for two connections only if the host may keep its cache
 // between them.
 func Describe(content string) string {
 	return identityPrefix + url.Values{"content": {content}}.Encode()

@@ -18,5 +18,6 @@
 //  2. In the file for its topic, write a parse function, which validates the CDB and sets the transfer length, and a
 //     run function. Cite the standard.
 //  3. If initiators discover the command through a VPD page, update inquiry.go.
-//  4. Add a test next to those in unit_test.go, and add the command to the table in docs/iscsi.md.
+//  4. Add a test next to those in unit_test.go, and add the command to the table in
+//     docs/dev/iscsi.md.
 package scsi
