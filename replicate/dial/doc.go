@@ -8,6 +8,7 @@
 //
 // Each connection adapts to its path, without a setting or a capability. It keeps the kernel's queue
 // short (socket.go), uses BBR if packets are lost at random or the path has a deep queue
-// (congestion.go), and uses small segments if large ones are dropped (segments.go). Accepted and
-// Direct do the same for a node's end of a connection, and for the connections to a bucket.
+// (congestion.go), uses small segments if large ones are dropped (segments.go), and continues soon
+// after an outage (stall.go). Accepted and Direct do the same for a node's end of a connection, and
+// for the connections to a bucket.
 package dial

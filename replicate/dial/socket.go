@@ -3,6 +3,7 @@ package dial
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 const (
 	sampleInterval = 100 * time.Millisecond
 
-	// Shorter writes start no sampling, so that an idle daemon does not wake up for it.
+	// Shorter writes start no sampling, so that an idle daemon seldom wakes up.
 	sampledWriteMin = 1 << 10
 
 	// The kernel accepts about as many unsent bytes as the peer acknowledges between two samples.
@@ -29,6 +30,8 @@ type socket struct {
 	address  string // as it was dialed; "" for an accepted connection
 	small    bool   // it was dialed with small segments
 
+	writers atomic.Int32 // calls of Write in progress
+
 	mu struct {
 		sync.Mutex
 		timer    *time.Timer
@@ -40,6 +43,7 @@ type socket struct {
 		congestion congestionChoice
 		algorithm  string // the system's congestion control, while BBR replaces it
 		greeting   greetingCheck
+		stall      stallWatch
 	}
 }
 
@@ -65,15 +69,20 @@ func tune(conn net.Conn, address string, small bool) net.Conn {
 func (s *socket) SyscallConn() (syscall.RawConn, error) { return s.raw, nil }
 
 func (s *socket) Write(p []byte) (int, error) {
+	s.writers.Add(1)
+	defer s.writers.Add(-1)
+
+	s.mu.Lock()
+	s.watchStallLocked()
 	if len(p) >= sampledWriteMin {
-		s.mu.Lock()
 		s.mu.written = true
 		if !s.mu.sampling {
 			s.mu.sampling = true
 			s.mu.timer = time.AfterFunc(sampleInterval, s.sample)
 		}
-		s.mu.Unlock()
 	}
+	s.mu.Unlock()
+
 	return s.Conn.Write(p)
 }
 

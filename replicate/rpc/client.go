@@ -57,10 +57,12 @@ type Client struct {
 	}
 }
 
-// How long a Client waits between rounds over all addresses.
+// How long a Client waits between rounds over all addresses. An attempt to connect costs almost
+// nothing, so it is repeated sooner than a call that a node has refused.
 const (
-	retryDelayMin = 50 * time.Millisecond
-	retryDelayMax = 2 * time.Second
+	retryDelayMin     = 50 * time.Millisecond
+	retryDelayMax     = 2 * time.Second
+	reconnectDelayMax = 750 * time.Millisecond
 )
 
 // Dial returns a Client. Connections are made at the first call.
@@ -124,6 +126,9 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 			return err
 		}
 
+		if IsUnreachable(err) {
+			delay = min(delay, reconnectDelayMax)
+		}
 		if backoff.Sleep(ctx, delay) != nil {
 			account.noteRetry(err, time.Since(began))
 			return fmt.Errorf("%w (last: %w)", ctx.Err(), err)

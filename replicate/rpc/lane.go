@@ -103,7 +103,7 @@ func (l *lane) open(conf *tls.Config, interceptors ...grpc.UnaryClientIntercepto
 				BaseDelay:  retryDelayMin,
 				Multiplier: 1.6,
 				Jitter:     0.2,
-				MaxDelay:   retryDelayMax,
+				MaxDelay:   reconnectDelayMax,
 			},
 			MinConnectTimeout: SilenceMax, // the handshakes have shorter limits of their own
 		}),

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/dial"
 )
 
-// SilenceMax is how long a connection may make no progress before it is closed. TCP doubles the
-// time between retransmissions, so a connection survives an outage of almost half as long.
+// SilenceMax is how long a connection may make no progress before it is closed.
 const SilenceMax = 30 * time.Second
 
 const (
@@ -30,8 +29,8 @@ const (
 	progressBytes = 16 << 10
 
 	// A connection is closed early if its retransmissions have failed stuckTimeouts times and for
-	// stuckTime, while the node was never silent for longer than stuckGap. The line then works, and
-	// only this connection is affected: a NAT has forgotten it, or its large packets are dropped.
+	// stuckTime, in which the node was never silent for longer than stuckGap. The line then works,
+	// and only this connection is affected, as when a NAT has forgotten it.
 	stuckTimeouts = 3
 	stuckTime     = 10 * time.Second
 	stuckGap      = 3 * time.Second
@@ -45,9 +44,8 @@ type liveness struct {
 	received, acked uint64        // at the latest progress
 	quiet           time.Duration // since then
 
-	lastAcked  uint64        // at the latest sample
-	stalled    time.Duration // for which data was outstanding and none was acknowledged
-	nodeSilent bool          // in that time, the node's other connections were silent too
+	lastAcked uint64        // at the latest sample
+	stalled   time.Duration // for which no outstanding data was acknowledged, although the node was heard
 }
 
 // alive takes one sample. sinceHeard is the time since any connection received data from the node.
@@ -59,14 +57,12 @@ func (l *liveness) alive(info *unix.TCPInfo, sinceHeard time.Duration) bool {
 	}
 
 	l.stalled += livenessInterval
-	l.nodeSilent = l.nodeSilent || sinceHeard > stuckGap
-	if info.Unacked == 0 || info.Bytes_acked > l.lastAcked {
+	if info.Unacked == 0 || info.Bytes_acked > l.lastAcked || sinceHeard > stuckGap {
 		l.stalled = 0
-		l.nodeSilent = false
 	}
 	l.lastAcked = info.Bytes_acked
 
-	stuck := l.stalled >= stuckTime && info.Retransmits >= stuckTimeouts && !l.nodeSilent
+	stuck := l.stalled >= stuckTime && info.Retransmits >= stuckTimeouts
 	return l.quiet < SilenceMax && !stuck
 }
 

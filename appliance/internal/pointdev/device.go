@@ -22,8 +22,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// ReadTimeout bounds one request to the provider on behalf of a command.
-const ReadTimeout = 30 * time.Second
+// ReadTimeout bounds one request to the provider on behalf of a command. It leaves time to replace
+// a connection that is stuck.
+const ReadTimeout = rpc.SilenceMax + 15*time.Second
 
 // Device is a volume at a recovery point, read from the provider cluster. Its content never
 // changes.
