@@ -76,6 +76,14 @@ func TestQuota(t *testing.T) {
 
 		wantErr(t, w.put(packs[0]), rpc.ErrQuota)
 
+		// The gateway can learn of the refusal without sending the pack.
+		_, err = rpc.NewProviderClient(w.cl).HavePacks(w.ctx(), &rpc.HavePacksRequest{
+			Group: w.group.UUID[:],
+			Term:  w.term,
+			Packs: []*rpc.PackRef{{Id: packs[0].ID[:], Size: packs[0].Size}},
+		})
+		wantErr(t, err, rpc.ErrQuota)
+
 		return func() {
 			t.Helper()
 			testenv.Until(t, "the same epoch is committed", func() bool {

@@ -281,6 +281,9 @@ func (s *Store) removeFile(id pack.ID, encrypted bool) {
 // smallPack is the size in bytes up to which a pack counts as one of reserve.SmallPacks.
 const smallPack = 64 << 10
 
+// CheckSpace returns ErrFull if Put would refuse a new pack of n bytes. All groups share the space.
+func (s *Store) CheckSpace(_ ident.GroupID, n int64) error { return s.room(n) }
+
 func (s *Store) room(n int64) error {
 	if _, bytes := s.Usage(); s.opt.BytesMax > 0 && bytes+n > s.opt.BytesMax {
 		return fmt.Errorf("%w: %d bytes of %d used, %d more asked for", ErrFull, bytes, s.opt.BytesMax, n)

@@ -152,9 +152,12 @@ func (x *ShareReply) GetNumber() uint32 {
 }
 
 type HasRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Packs         [][]byte               `protobuf:"bytes,1,rep,name=packs,proto3" json:"packs,omitempty"`  // pack IDs
-	Freed         uint64                 `protobuf:"varint,2,opt,name=freed,proto3" json:"freed,omitempty"` // reply only after the deletions up to this log index have been carried out
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Packs [][]byte               `protobuf:"bytes,1,rep,name=packs,proto3" json:"packs,omitempty"`  // pack IDs
+	Freed uint64                 `protobuf:"varint,2,opt,name=freed,proto3" json:"freed,omitempty"` // reply only after the deletions up to this log index have been carried out
+	// If set, the call fails if the node lacks the first pack and would refuse it for lack of space.
+	Group         []byte `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	PackBytes     uint32 `protobuf:"varint,4,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +202,20 @@ func (x *HasRequest) GetPacks() [][]byte {
 func (x *HasRequest) GetFreed() uint64 {
 	if x != nil {
 		return x.Freed
+	}
+	return 0
+}
+
+func (x *HasRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *HasRequest) GetPackBytes() uint32 {
+	if x != nil {
+		return x.PackBytes
 	}
 	return 0
 }
@@ -1335,11 +1352,14 @@ const file_peer_proto_rawDesc = "" +
 	"\x06newest\x18\x06 \x01(\x04R\x06newest\"$\n" +
 	"\n" +
 	"ShareReply\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\"8\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"m\n" +
 	"\n" +
 	"HasRequest\x12\x14\n" +
 	"\x05packs\x18\x01 \x03(\fR\x05packs\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\fR\x05group\x12\x1d\n" +
+	"\n" +
+	"pack_bytes\x18\x04 \x01(\rR\tpackBytes\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xd6\x02\n" +

@@ -292,6 +292,16 @@ func (s *PackService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 		ids[i] = id
 	}
 
+	if r.GetPackBytes() > 0 && len(ids) > 0 {
+		group, err := rpc.ToGroup(r.GetGroup())
+		if err != nil {
+			return nil, err
+		}
+		if err := s.deleter.CheckSpace(group, pack.Ref{ID: ids[0], Size: r.GetPackBytes()}); err != nil {
+			return nil, err
+		}
+	}
+
 	have, freed, err := s.deleter.Has(ctx, ids, r.GetFreed())
 	return &peer.HasReply{Have: have, Freed: freed}, err
 }
@@ -424,6 +434,12 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		reply.Missing = append(reply.Missing, uint32(i))
 	}
 
+	// A gateway that asks for one pack is about to send it.
+	if len(refs) == 1 && len(reply.Missing) == 1 {
+		if err := s.checkSpace(ctx, group, replicas, refs[0]); err != nil {
+			return nil, err
+		}
+	}
 	return reply, nil
 }
 

@@ -191,6 +191,7 @@ func (c localCopies) Point(p ident.Point) (PointReader, error) {
 // packStore keeps wire packs.
 type packStore interface {
 	Put(group ident.GroupID, id pack.ID, b []byte) error
+	CheckSpace(group ident.GroupID, bytes int64) error
 	Get(id pack.ID) ([]byte, error)
 	Has(id pack.ID) bool
 	Delete(id pack.ID) error

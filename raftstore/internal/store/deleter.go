@@ -237,6 +237,15 @@ func (r *PackDeleter) Put(group ident.GroupID, id pack.ID, b []byte) (freed uint
 	return r.done, r.protect(id)
 }
 
+// CheckSpace returns the error with which Put would refuse a new pack for lack of space, or nil if
+// the pack is here already.
+func (r *PackDeleter) CheckSpace(group ident.GroupID, ref pack.Ref) error {
+	if r.store.Has(ref.ID) {
+		return nil
+	}
+	return r.store.CheckSpace(group, int64(ref.Size))
+}
+
 // Has waits until deletions up to the log index atLeast are executed. It then reports which packs
 // are here, and returns the log index for the acknowledgement.
 func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (have []bool, freed uint64, err error) {

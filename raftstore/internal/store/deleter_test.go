@@ -19,6 +19,8 @@ type noPacks struct{}
 
 func (noPacks) Put(ident.GroupID, pack.ID, []byte) error { return nil }
 
+func (noPacks) CheckSpace(ident.GroupID, int64) error { return nil }
+
 func (noPacks) Get(pack.ID) ([]byte, error) { return nil, os.ErrNotExist }
 
 func (noPacks) Has(pack.ID) bool { return false }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,11 @@ func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		return err
 	}
 	return s.packStore.Put(group, id, b)
+}
+
+// CheckSpace implements packStore.
+func (s backlogPacks) CheckSpace(group ident.GroupID, bytes int64) error {
+	return cmp.Or(s.store.CheckBacklog(), s.packStore.CheckSpace(group, bytes))
 }
 
 // CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket.
@@ -123,6 +129,11 @@ func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		return err
 	}
 	return s.packStore.Put(group, id, b)
+}
+
+// CheckSpace implements packStore.
+func (s quotaPacks) CheckSpace(group ident.GroupID, bytes int64) error {
+	return cmp.Or(s.store.checkQuota(group), s.packStore.CheckSpace(group, bytes))
 }
 
 // StoredBytes returns how many bytes of store packs a group's points take on this node, or 0 while
