@@ -277,8 +277,8 @@ func (d *destager) abandon(oldest *layer) {
 }
 
 // moveStart durably records in the checkpoint that the base includes the destaged layer. If that
-// layer ends at a named point that is not committed yet, the same update creates a shadow, so that
-// the point can still be committed.
+// layer's end must be kept, as that of an uncommitted named point, the same update creates a shadow,
+// so that the point can still be committed.
 func (d *destager) moveStart(destaged *layer) error {
 	change := func(s *checkpoint.State) {
 		s.Start.Pos = destaged.endPos
@@ -295,7 +295,9 @@ func (d *destager) moveStart(destaged *layer) error {
 
 	// A snapshot is given up before it can take a shadow that replication itself needs.
 	if len(*d.shadows.chain.Load()) >= checkpoint.ShadowsMax-shadowsReserved {
-		d.logger.Warn("too many snapshots are waiting to be sent; one is dropped", "name", destaged.name)
+		if destaged.name != "" {
+			d.logger.Warn("too many snapshots are waiting to be sent; one is dropped", "name", destaged.name)
+		}
 		return d.ledger.update(change)
 	}
 

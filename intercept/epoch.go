@@ -181,6 +181,11 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 			return e, err
 		}
 
+		// If no epoch can end where the interrupted upload did, a later end may be possible.
+		if o.stacks.setResumeEnd(0) != 0 {
+			continue
+		}
+
 		// A first sync has data to send even if no host writes, and needs an epoch to carry it.
 		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) {
 			if err := o.sealer.sealEmpty(ctx); err != nil {
@@ -268,6 +273,10 @@ func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	skipped := o.stacks.skipped
 	rounds := o.stacks.rounds
 	o.stacks.Unlock()
+
+	if len(run) == 0 || rounds.resumesAt(run[len(run)-1].end) {
+		return 0
+	}
 
 	bulk := o.merger.bulkOf(run)
 	if len(bulk) >= len(run) {

@@ -187,6 +187,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		sealer:      g.sealer,
 		commitWaits: g.commitWaits,
 		arrivals:    g.arrivals,
+		resume:      newResumeFile(opt.FS, g.dir.path),
 		openedAt:    g.log.Watermark(),
 		meter:       g.meter,
 		logger:      logger,

@@ -172,6 +172,7 @@ func (g *Group) open() error {
 
 	g.opt.Logger.Info("write log read", "group", g.id, "records", found.Records, "bytes", found.Bytes,
 		"dropped", found.Dropped, "took", time.Since(began))
+	g.outbox.restoreResumeEnd()
 	r.restoreWriteTimes(g.arrivals, state.Committed.End, written)
 	g.begin(r)
 	return nil

@@ -36,6 +36,7 @@ type outbox struct {
 	sealer      *sealer
 	commitWaits *commitWaits
 	arrivals    *arrivals
+	resume      *resumeFile
 	openedAt    ident.Seq // the last record that the log had when the group was opened
 	meter       *rateMeter
 	logger      *slog.Logger
@@ -152,6 +153,8 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 
 	o.ledger.stalled.Store(false)
 	o.firstSyncs.advance(p.End)
+	o.stacks.setResumeEnd(0)
+	o.resume.remove()
 	o.shadows.prune()
 	o.stacks.notify()
 	return nil
@@ -186,6 +189,7 @@ func (o *outbox) leave(e *Epoch) {
 	o.handed.Lock()
 	o.handed.epoch = nil
 	o.handed.Unlock()
+	o.stacks.setResumeEnd(0)
 	o.stacks.notify()
 }
 

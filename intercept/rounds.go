@@ -40,6 +40,7 @@ type roundEnds struct {
 	on     bool
 	newest ident.Seq // end of the newest round whose seal is durable; 0 if no layer or shadow had one at the start
 	stage  ident.Seq // where StageRound lets an epoch end inside the open round; 0: nowhere
+	resume ident.Seq // end of an epoch whose upload has begun, also without rounds; 0: none (resumefile.go)
 }
 
 // partial reports whether an epoch that ends at end belongs to the first copy.
@@ -52,8 +53,12 @@ func (r *roundEnds) mayEnd(name string, end ident.Seq) bool {
 
 // keepsEnd reports whether the state at the end of l must be preserved until it is committed.
 func (r *roundEnds) keepsEnd(l *layer) bool {
-	return l.name != "" && l.name != roundMark || r.endsNewest(l)
+	named := l.name != "" && l.name != roundMark
+	return named || r.endsNewest(l) || r.resumesAt(l.end)
 }
+
+// resumesAt reports whether the next epoch should end at end, so that its upload can continue.
+func (r *roundEnds) resumesAt(end ident.Seq) bool { return end != 0 && end == r.resume }
 
 // endsNewest reports whether l ends the newest round. Such a layer is kept small, and stays in the
 // log for as long as it fits: once it is destaged, only a shadow preserves the round, and the few
@@ -101,7 +106,7 @@ func (g *Group) SetRounds(r Rounds, moment time.Time) {
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
 
-	ends := roundEnds{Rounds: r, on: true}
+	ends := roundEnds{Rounds: r, on: true, resume: g.stacks.rounds.resume}
 	var named ident.Seq
 	s.moment = moment
 

@@ -334,7 +334,8 @@ func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 }
 
 // keptPointLocked returns the shadow of the first uncommitted point at which an epoch must end
-// although the base has advanced past it, or nil. Normally that is a named point. If at most one
+// although the base has advanced past it, or nil. That is a named point, or the end of an upload that
+// is resumed. If at most one
 // more shadow fits in the checkpoint, the end of a returned epoch counts too, because any other end
 // could need a shadow of its own. Points inside span are skipped, and so are rounds that a later
 // point supersedes.
@@ -345,10 +346,11 @@ func (sh *shadows) keptPointLocked(span Span) *shadow {
 		if s.end <= sh.stacks.skipped && len(chain) < checkpoint.ShadowsMax {
 			continue
 		}
-		if s.name == roundMark && !crowded && sh.namedAfterLocked(s.end) {
+		required := crowded || sh.stacks.rounds.resumesAt(s.end)
+		if s.name == roundMark && !required && sh.namedAfterLocked(s.end) {
 			continue
 		}
-		if (s.name != "" || crowded) && s.end > sh.ledger.committedEnd() && !span.splits(s.end) {
+		if (s.name != "" || required) && s.end > sh.ledger.committedEnd() && !span.splits(s.end) {
 			return s
 		}
 	}

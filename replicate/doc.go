@@ -16,6 +16,7 @@
 //	resyncPolicy  decides when to resend whole blocks, because no node can build on the previous point
 //	pacer         chooses the packaging effort, from a budget of processor time and the speed of the link
 //	outbox        uploads the packs of one epoch
+//	resumeLog     saves the progress of that upload, so that it continues after a restart
 //	volumeDedup   deduplicates against blocks that the provider already stores
 //	indexer       adds existing volume content to the encoder's index
 //	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers

@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
 )
 
@@ -24,7 +26,7 @@ type outbox struct {
 	dedup    *epochDedup   // nil: no deduplication
 	held     []pack.Pack   // the pack that is held back, at most one
 	begun    bool          // an upload has started
-	resuming bool          // an earlier session may have uploaded packs of this epoch, so check before sending each
+	resuming bool          // an earlier session has ended, so ask whether the provider has or would refuse each pack
 
 	share        *share
 	deduplicated atomic.Int64 // bytes of blocks that were sent only as references
@@ -38,11 +40,16 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
+			// If the check fails for another reason, the upload reports any lasting error.
 			if o.resuming {
-				if has, err := to.HasPack(ctx, group, term, p.Ref); err == nil && has {
+				stored, err := to.StoredPacks(ctx, group, term, p.Ref)
+				if lacksSpace(err) {
+					return err
+				}
+				if stored == 1 {
 					m.PackSkipped(int64(p.Size))
 					return nil
-				} // if the check failed, send the pack; the upload reports any lasting error
+				}
 			}
 
 			if len(p.Lent) > 0 {
@@ -94,10 +101,11 @@ func (o *outbox) put(p pack.Pack) error {
 		}
 
 		o.begun = true
+		inOrder := rpc.WithTicket(o.ctx)
 		o.puts.Go(func() error {
 			defer o.inFlight.Release(int64(k.Size))
 			defer end()
-			err := o.send(o.ctx, k, on)
+			err := o.send(inOrder, k, on)
 			if err == nil && o.stored != nil {
 				o.stored(k.ID)
 			}
@@ -108,6 +116,9 @@ func (o *outbox) put(p pack.Pack) error {
 	o.held = nil
 	return nil
 }
+
+// lacksSpace reports whether err means that the provider stores no more data of the group.
+func lacksSpace(err error) bool { return errors.Is(err, rpc.ErrFull) || errors.Is(err, rpc.ErrQuota) }
 
 // wait waits for all uploads. It returns the pack that was held back, if any, or the first error.
 func (o *outbox) wait() ([]pack.Pack, error) {

@@ -9,8 +9,8 @@ const resendTimeMax = 8 * time.Second
 // broken connection loses less.
 //
 // An epoch gets large packs only if the link is known to carry all of it within resendTimeMax. All
-// other epochs get the same small size whatever the rate is. A restarted gateway, which knows no
-// rate, can therefore rebuild the packs that the nodes already have.
+// other epochs get the same small size whatever the rate is, so that a repeated attempt cuts its
+// packs in the same way.
 type packSizer struct {
 	carried func() int64 // Options.Carried
 

@@ -24,9 +24,10 @@ type Provider interface {
 	// not retain p.Bytes. If p is Pooled, the caller must not use p.Bytes afterwards.
 	PutPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Pack) error
 
-	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage
-	// already.
-	HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error)
+	// StoredPacks returns how many of the packs, counted from the first, a quorum of the group's
+	// replicas has on stable storage already. For a single pack that is missing, it returns
+	// rpc.ErrFull or rpc.ErrQuota if PutPack would.
+	StoredPacks(ctx context.Context, group ident.GroupID, term uint64, packs ...pack.Ref) (int, error)
 
 	// CheckSession returns nil if term is the group's current session term, and rpc.ErrStaleTerm if
 	// it is not. It returns rpc.ErrUnknown if the cluster has lost the term or the point head.
@@ -198,13 +199,22 @@ func (r *Remote) PutPack(ctx context.Context, group ident.GroupID, term uint64, 
 	return err
 }
 
-func (r *Remote) HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error) {
-	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{
-		Group: group.UUID[:],
-		Term:  term,
-		Packs: []*rpc.PackRef{{Id: p.ID[:], Size: p.Size}},
-	})
-	return err == nil && len(reply.GetMissing()) == 0, err
+func (r *Remote) StoredPacks(ctx context.Context, group ident.GroupID, term uint64, packs ...pack.Ref) (int, error) {
+	request := &rpc.HavePacksRequest{Group: group.UUID[:], Term: term}
+	for _, p := range packs {
+		request.Packs = append(request.Packs, &rpc.PackRef{Id: p.ID[:], Size: p.Size})
+	}
+
+	reply, err := r.calls.HavePacks(ctx, request)
+	if err != nil {
+		return 0, err
+	}
+
+	stored := len(packs)
+	for _, i := range reply.GetMissing() {
+		stored = min(stored, int(i))
+	}
+	return stored, nil
 }
 
 func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error {

@@ -179,13 +179,26 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
 
 	sending := s.share.transit.begin(h.epoch.End(), dataBytes(volumes), h == s.ahead)
-	k.out.stored = sending.packStored
 	group.TrackTransfer(h.epoch, sending.progress)
+
+	progress := s.newResumeLog(h.epoch, previous, term)
+	p.encoder.SetResumeLog(progress)
+	k.out.stored = func(id pack.ID) {
+		sending.packStored(id)
+		progress.saveIfDue()
+	}
 
 	put := func(made pack.Pack) error {
 		sending.packMade(made, p.encoder.Progress())
 		s.stages.PackFinished(int64(made.Size), p.encoder.Progress())
-		return k.out.put(made)
+		if made.Bytes != nil {
+			return k.out.put(made)
+		}
+
+		// The provider has the pack from an earlier attempt.
+		s.stages.PackSkipped(int64(made.Size))
+		sending.packStored(made.ID)
+		return nil
 	}
 
 	go func() {
@@ -220,6 +233,9 @@ func statesOf(c *chain.Commit) map[ident.VolumeID]leaf.State {
 // commit sends the current epoch's commit and records the outcome in the write path.
 func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	h := s.current
+	if err := s.checkInline(ctx, term); err != nil {
+		return err
+	}
 	s.enter(stages.Log)
 
 	if !h.sent {
@@ -249,6 +265,23 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 		return fmt.Errorf("commit of %s: %w", h.point, err)
 	}
 	return s.committed(number)
+}
+
+// checkedBytesMin is the size below which sending a pack costs hardly more than asking for it.
+const checkedBytesMin = 4 << 10
+
+// checkInline returns an error if the provider lacks the space for the pack that goes with the
+// current commit. Each session would otherwise send that pack again.
+func (s *Shipper) checkInline(ctx context.Context, term uint64) error {
+	for _, p := range s.current.inline {
+		if !s.resuming || p.Size < checkedBytesMin {
+			continue
+		}
+		if _, err := s.opt.Provider.StoredPacks(ctx, s.opt.Group.ID(), term, p.Ref); lacksSpace(err) {
+			return fmt.Errorf("commit of %s: %w", s.current.point, err)
+		}
+	}
+	return nil
 }
 
 // answeredCommit sends the current commit and records its timing.

@@ -102,6 +102,8 @@ type Shipper struct {
 
 	important func([]intercept.EpochVolume) bool // a benchmark replaces it
 
+	progressInterval time.Duration // the constant progressInterval, except in tests
+
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act
 	// and over. Invariant: while current is not nil, Run holds indexer.encoderLock.
 	current     *shipment
@@ -154,6 +156,8 @@ func NewShipper(opt Options) *Shipper {
 		retry:     make(chan struct{}, 1),
 		began:     time.Now(),
 		resuming:  true,
+
+		progressInterval: progressInterval,
 	}
 
 	// The encoder copies its options, so they must have the share before it is created.

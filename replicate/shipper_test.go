@@ -119,13 +119,16 @@ func (s *store) checkLocked(term uint64) error {
 	return nil
 }
 
-func (s *store) HasPack(_ context.Context, _ ident.GroupID, term uint64, p pack.Ref) (bool, error) {
+func (s *store) StoredPacks(_ context.Context, _ ident.GroupID, term uint64, packs ...pack.Ref) (n int, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.checkLocked(term); err != nil {
-		return false, err
+		return 0, err
 	}
-	return s.packs[p.ID] != nil, nil
+	for n < len(packs) && s.packs[packs[n].ID] != nil {
+		n++
+	}
+	return n, nil
 }
 
 func (s *store) PutPack(_ context.Context, _ ident.GroupID, term uint64, p pack.Pack) error {

@@ -56,7 +56,7 @@ func joined(xs []Extent) (lo, hi int64, n int) {
 // blockRun encodes the leaf blocks in [at, end) that belong to the given pass.
 func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 	for at < end {
-		p, to := passAt(j.changes[i].Map, at)
+		p, to := j.changes[i].passAt(at)
 		region := blockCeil(min(to, end)) // a block belongs to the region of its first byte
 		if p != pass {
 			at = region
@@ -103,6 +103,10 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 
 	if err := j.classifyWindow(i, w, pass == passMeta); err != nil {
 		return 0, err
+	}
+
+	if j.comparing {
+		return j.compareWindow(i, w), nil
 	}
 
 	j.leaveStream(w)

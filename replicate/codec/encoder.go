@@ -37,6 +37,7 @@ type Encoder struct {
 	paths     [numClasses]classify.Class // classPaths
 	uncached  bool                       // bypass the blockCache, so that a test can count the reads of a search
 	packaged  float64                    // see Progress
+	resumeLog ResumeLog                  // may be nil
 
 	decisions decisions
 	spent     *account
@@ -60,8 +61,8 @@ func NewEncoder(opt Options) *Encoder {
 
 // Encode encodes one epoch. changes must list every volume of the group once; volumes without
 // extents serve only as sources of copies. Encode passes the packs to put in order, on the calling
-// goroutine, after decoding and verifying each wire pack. put takes ownership of the pack. If
-// Encode fails, the packs already passed to put are useless.
+// goroutine, after decoding and verifying each wire pack. put takes ownership of the pack. A
+// pack without bytes is one that the provider has from an earlier attempt; see SetResumeLog.
 //
 // The epoch's updates to the Encoder take effect with Accept. Calling Encode again without Accept
 // discards them.
@@ -211,13 +212,4 @@ func readView(v View, p []byte, id ident.VolumeID, off int64) error {
 		return fmt.Errorf("content of volume %s at %d+%d: %w", id, off, len(p), err)
 	}
 	return nil
-}
-
-// passAt returns the pass that the leaf block at off belongs to, and the end of the block's region.
-func passAt(m *classify.Map, off int64) (pass int, end int64) {
-	kind, end := m.RegionAt(off)
-	if kind.IsMetadata() {
-		return passMeta, end
-	}
-	return passData, end
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -26,6 +27,8 @@ type epoch struct {
 	sizes   packSizes
 	trails  map[int][]trail // by index into changes
 	written int64           // bytes written by hosts, including the rest of the burst
+
+	resumable bool // its packs are recorded in the Encoder's ResumeLog
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
@@ -40,11 +43,12 @@ func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
 		return nil, err
 	}
 	ep.sizes = e.opt.packSizesFor(ep.pieces)
+	ep.resumable = ep.canResume()
 
 	for i := range changes {
 		c := &changes[i]
 		ep.byID[c.Volume], ep.volumes = i, append(ep.volumes, c.Volume)
-		if len(c.Extents) > 0 || len(ep.pieces) > 1 || ep.staged() {
+		if len(c.Extents) > 0 || len(ep.pieces) > 1 || ep.resumable || ep.staged() {
 			ep.named = append(ep.named, c.Volume)
 		}
 		for _, x := range c.Extents {
@@ -66,6 +70,9 @@ type collector struct {
 	summary Summary
 	small   pack.Pack // accumulates the frames of pieces that are too small for a pack of their own
 	done    int       // pieces collected so far
+
+	state leaf.State // the sum of the changes to the state hashes so far
+	end   *PackEnd   // of the pack that was last emitted or added to small
 }
 
 // running is a job that has been handed to the WorkerPool.
@@ -79,7 +86,13 @@ func (c *collector) run(ctx context.Context) error {
 	for i := range c.changes {
 		c.summary.Volumes = append(c.summary.Volumes, VolumeSummary{Volume: c.changes[i].Volume, State: c.changes[i].State})
 	}
-	for wave := range slices.Chunk(c.pieces, wavePieces) {
+	if c.resumable {
+		if err := c.resume(ctx); err != nil {
+			return err
+		}
+	}
+
+	for wave := range slices.Chunk(c.pieces[c.done:], wavePieces) {
 		c.enc.insertPending()
 		if err := c.wave(ctx, wave); err != nil {
 			return err
@@ -141,14 +154,22 @@ func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{
 	}
 }
 
-// take adds the result of the next job to the epoch.
-func (c *collector) take(j *job) error {
+// addResults adds the statistics of a job and its updates of the Encoder to the epoch.
+func (c *collector) addResults(j *job) {
 	for i := range j.summary.Volumes {
 		c.summary.Volumes[i].add(&j.summary.Volumes[i])
 	}
 
+	c.state = c.state.Plus(j.summary.stateChange())
 	c.enc.pending.add(&j.update)
 	c.enc.decisions.keep(j.priced)
+}
+
+// take adds the result of the next job to the epoch.
+func (c *collector) take(j *job) error {
+	ends := c.endsOfPacks(j)
+	markDue := c.resumable && (c.done+1)%piecesPerMark == 0 && j.hasBulkPacks()
+	c.addResults(j)
 
 	for i, p := range j.packs {
 		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= c.sizes.least { // only wire packs have an order
@@ -157,6 +178,7 @@ func (c *collector) take(j *job) error {
 			}
 		}
 		c.enc.packaged = (float64(c.done) + float64(i+1)/float64(len(j.packs))) / float64(len(c.pieces))
+		c.end = ends[i]
 		if p.ID.IsZero() {
 			c.join(p, j.largest)
 		} else if err := c.emit(p); err != nil {
@@ -165,6 +187,9 @@ func (c *collector) take(j *job) error {
 	}
 
 	c.done++
+	if markDue {
+		return c.putSmall()
+	}
 	return nil
 }
 
@@ -192,6 +217,18 @@ func (c *collector) putSmall() error {
 }
 
 func (c *collector) emit(p pack.Pack) error {
+	if c.resumable {
+		mark := Mark{Pack: p.Ref}
+		if len(c.small.Bytes) == 0 { // otherwise earlier frames are still to come
+			mark.End = c.end
+		}
+		c.enc.resumeLog.Add(mark)
+	}
+	return c.list(p)
+}
+
+// list adds p to the packs of the epoch, and passes it to put.
+func (c *collector) list(p pack.Pack) error {
 	c.summary.Packs = append(c.summary.Packs, p.Ref)
 	if err := c.put(p); err != nil {
 		return fmt.Errorf("pack %d of the epoch: %w", len(c.summary.Packs)-1, err)

@@ -32,11 +32,7 @@ var (
 const smallPacksPiecesMax = 1024
 
 func (o *Options) packSizesFor(pieces []piece) packSizes {
-	var bytes int64
-	for _, p := range pieces {
-		bytes += p.bytes
-	}
-	if o.SmallPacks != nil && o.SmallPacks(bytes) && len(pieces) <= smallPacksPiecesMax {
+	if o.SmallPacks != nil && o.SmallPacks(piecesBytes(pieces)) && len(pieces) <= smallPacksPiecesMax {
 		return smallPacks
 	}
 	return largePacks
@@ -51,6 +47,7 @@ func (j *job) closeFrame() error {
 
 	j.frame.closeSegment()
 	j.verify.known = j.frame.known
+	endBefore := j.verifiedEnd()
 	if err := j.verify.plainFrame(context.Background(), &j.frame.frameContent); err != nil {
 		return fmt.Errorf("the encoded data does not decode to the original: %w", err)
 	}
@@ -70,6 +67,7 @@ func (j *job) closeFrame() error {
 	j.recordFrameCost(size, len(j.open)-at)
 	if len(j.open) > j.sizes.most && at > pack.HeaderBytes {
 		j.closePack(j.open[:at])
+		j.packEnds[len(j.packs)-1] = endBefore
 		j.open = append(j.open[:pack.HeaderBytes], j.open[at:]...)
 	}
 

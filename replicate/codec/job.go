@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -78,6 +79,10 @@ type job struct {
 	priced  []pendingDecision
 	largest share // largest share of the last frame, which is charged for the pack header
 
+	comparing bool             // the job only compares the content with the packs of an earlier attempt
+	verified  leaf.State       // the change to the state hashes by the closed frames, if the epoch is resumable
+	packEnds  map[int]*PackEnd // of the wire packs before the last one, by index into packs
+
 	endTurn   func() // releases the CPU; nil if the job holds none
 	turnBytes int64  // bytes processed since the job last got the CPU
 
@@ -111,6 +116,7 @@ func (j *job) begin() {
 	e := j.enc
 	j.workspace = workspaces.get()
 	j.summary.Volumes = make([]VolumeSummary, len(j.changes))
+	j.packEnds = make(map[int]*PackEnd)
 	j.notices = make([]notice, len(j.changes))
 	j.update.hitRates = make(map[ident.VolumeID]*[numPass]hitRates)
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
@@ -144,7 +150,12 @@ func (j *job) begin() {
 	j.rows.start(j.numbered)
 	j.approx.start(j.numbered)
 	j.applySensitivity()
-	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
+
+	target := Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }}
+	if j.resumable {
+		target.Leaf = j.noteVerified
+	}
+	j.verify.start(target)
 	j.verify.results.from = &j.results
 
 	if j.piece.from != (position{}) { // only the first piece lists the volumes in its frame

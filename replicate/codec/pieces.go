@@ -33,6 +33,14 @@ type piece struct {
 // bulk reports whether most of p came in large writes.
 func (p *piece) bulk() bool { return p.large > p.bytes/2 }
 
+// piecesBytes returns the size of the pieces, excluding zero extents.
+func piecesBytes(pieces []piece) (bytes int64) {
+	for _, p := range pieces {
+		bytes += p.bytes
+	}
+	return bytes
+}
+
 // stretch is the part of a piece that belongs to one pass and one volume.
 type stretch struct {
 	position
@@ -52,7 +60,7 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 		if at.pass == p.to.pass && at.change == p.to.change {
 			s.end = p.to.off
 		}
-		if s.off < s.end && len(c.Extents) > 0 && (at.pass == passData || c.Map != nil) {
+		if s.off < s.end && len(c.Extents) > 0 && (at.pass == passData || c.Map != nil || c.layout != nil) {
 			list = append(list, s)
 		}
 
@@ -128,7 +136,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 
 		last = x.Off + x.Len
 		for at.off = max(at.off, blockFloor(x.Off)); at.off < last; {
-			pass, end := passAt(c.Map, at.off)
+			pass, end := c.passAt(at.off)
 			end = blockCeil(min(end, last))
 			switch {
 			case pass != at.pass:

@@ -161,6 +161,9 @@ func (j *job) closeShort() (done bool, err error) {
 	if j.staged() { // a short pack numbers the commit's volumes, which are not those of changes
 		return false, nil
 	}
+	if j.piece.from != (position{}) { // other packs precede it
+		return false, nil
+	}
 	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.packs) > 0 || len(j.pieces) > 1 || j.dedup.bytes > 0 {
 		return false, nil
 	}

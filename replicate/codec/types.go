@@ -43,6 +43,8 @@ type VolumeChange struct {
 
 	Sensitivity *Sensitivity // nil: use Options.Sensitivity
 	Stored      Stored       // finds blocks of New that the provider already stores; may be nil
+
+	layout *VolumeLayout // assigns the blocks to passes instead of Map in a resumed epoch; otherwise nil
 }
 
 // Within returns the extents that touch [off, end).

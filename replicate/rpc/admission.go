@@ -1,10 +1,12 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,6 +30,26 @@ const (
 	replyHeaderBytes   = 128
 )
 
+// tickets counts the places in the order of requests.
+var tickets atomic.Uint64
+
+type ticketKey struct{}
+
+// WithTicket returns a context whose calls take the present place in the order of requests, although
+// they begin later or are repeated. The packs of an epoch thus cross the line in order, which lets
+// an interrupted upload keep them.
+func WithTicket(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ticketKey{}, tickets.Add(1))
+}
+
+// ticketOf returns the ticket of ctx, or a new one.
+func ticketOf(ctx context.Context) uint64 {
+	if ticket, ok := ctx.Value(ticketKey{}).(uint64); ok {
+		return ticket
+	}
+	return tickets.Add(1)
+}
+
 // admission orders the requests of a lane, and divides the lane's bytes among their Traffics.
 //
 // HTTP/2 interleaves all requests that it has, so they would all finish at the end, and a broken
@@ -35,7 +57,7 @@ const (
 // requires, leaves one request of each length unfinished on a slow line, and still fills a fast one.
 type admission struct {
 	mu      sync.Mutex
-	waiting []*transfer // in order of arrival
+	waiting []*transfer // in the order of their tickets
 	active  []*transfer // admitted and not answered, in order of admission
 	latest  *Traffic    // of the latest call; it is charged for bytes that belong to no call
 	advance int64       // bytes that end has counted before noteWritten could assign them
@@ -49,6 +71,7 @@ type admission struct {
 type transfer struct {
 	traffic  *Traffic
 	lane     *lane
+	ticket   uint64
 	size     int64                   // of the request, with its headers
 	abort    context.CancelCauseFunc // ends the call
 	admitted chan struct{}
@@ -79,6 +102,7 @@ func (a *admission) begin(t *transfer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.waiting = append(a.waiting, t)
+	slices.SortStableFunc(a.waiting, func(t, o *transfer) int { return cmp.Compare(t.ticket, o.ticket) })
 	a.admitLocked()
 }
 

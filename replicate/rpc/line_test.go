@@ -231,3 +231,27 @@ func TestConnectionLivesWhileItMakesProgress(t *testing.T) {
 		}
 	}
 }
+
+// A request that arrives late, or is repeated, keeps its place among those that wait.
+func TestRequestsAreAdmittedInTheOrderOfTheirTickets(t *testing.T) {
+	var calls []*transfer
+	for range 4 {
+		calls = append(calls, &transfer{
+			traffic:  new(Traffic),
+			ticket:   ticketOf(WithTicket(t.Context())),
+			size:     1 << 20,
+			admitted: make(chan struct{}),
+		})
+	}
+
+	var lane admission
+	for _, i := range []int{0, 3, 1, 2} {
+		lane.begin(calls[i])
+	}
+	for i, call := range calls {
+		if len(lane.active) != 1 || lane.active[0] != call {
+			t.Fatalf("request %d is not the only one that is admitted", i)
+		}
+		lane.end(call, false, 0)
+	}
+}

@@ -111,6 +111,7 @@ func (t *Traffic) send(ctx context.Context, abort context.CancelCauseFunc, l *la
 	sending := &transfer{
 		traffic:  t,
 		lane:     l,
+		ticket:   ticketOf(ctx),
 		size:     size + requestHeaderBytes,
 		abort:    abort,
 		admitted: make(chan struct{}),

@@ -8,12 +8,17 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/replicate/dial"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -204,14 +209,136 @@ func TestUploadOutlastsAnOutage(t *testing.T) {
 	before := r.line.Out.Bytes.Load()
 	written := r.write(12 << 20)
 	r.awaitBytes(5 << 20)
-	r.line.Set(harness.LineShape{Loss: 1})
-	time.Sleep(12 * time.Second)
-	r.line.Set(shape)
+	r.outage(12*time.Second, shape)
 
 	waitDisks(t, r.ctx, r.gateway, r.volumes...)
 	if carried := r.line.Out.Bytes.Load() - before; carried > written*115/100 {
 		t.Errorf("the line has carried %d bytes for %d", carried, written)
 	}
+}
+
+// outage cuts the line for a while. It returns when an upload has continued.
+func (r *lineRig) outage(length time.Duration, then harness.LineShape) {
+	r.line.Set(harness.LineShape{Loss: 1})
+	time.Sleep(length)
+	r.line.Set(then)
+
+	back, sent := time.Now(), r.line.Out.Bytes.Load()
+	for _, bytes := range []int64{32 << 10, 2 << 20} {
+		testenv.Until(r.t, "the upload continues", func() bool { return r.line.Out.Bytes.Load() >= sent+bytes })
+		r.t.Logf("%d bytes have crossed %.1f s after an outage of %v", bytes, time.Since(back).Seconds(), length)
+	}
+}
+
+// An upload also continues after an outage that has ended its connection.
+//
+//weir:full-only
+func TestUploadContinuesAfterALongOutage(t *testing.T) {
+	shape := harness.LineShape{Mbit: 8, RoundTrip: 40 * time.Millisecond, Queue: 200 * time.Millisecond}
+	r := newLineRig(t, shape, 1)
+	if r == nil {
+		return
+	}
+
+	before := r.line.Out.Bytes.Load()
+	written := r.write(8 << 20)
+	r.awaitBytes(3 << 20)
+	r.outage(40*time.Second, shape)
+
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	if carried := r.line.Out.Bytes.Load() - before; carried > written+(3<<20) {
+		t.Errorf("the line has carried %d bytes for %d", carried, written)
+	}
+}
+
+// Both ends keep retransmitting during an outage, so that they notice its end soon. If they doubled
+// the wait each time, as TCP does, the test would wait for ten minutes.
+//
+//weir:full-only
+func TestRetransmissionsDoNotBackOff(t *testing.T) {
+	const retransmissions = 14
+	shape := harness.LineShape{Mbit: 8, RoundTrip: 40 * time.Millisecond, Queue: time.Second}
+	r := newBareLine(t, shape)
+	if r == nil {
+		return
+	}
+
+	listener, err := r.sites.net.Listen("p1", harness.FarAddress+":0")
+	r.must(err)
+	defer func() { _ = listener.Close() }()
+	near, err := dial.Direct(r.ctx, listener.Addr().String())
+	r.must(err)
+	accepted, err := listener.Accept()
+	r.must(err)
+	ends := []net.Conn{near, dial.Accepted(accepted)}
+
+	r.line.Set(harness.LineShape{Loss: 1})
+	for _, end := range ends {
+		defer func() { _ = end.Close() }()
+		_, err := end.Write([]byte("call"))
+		r.must(err)
+	}
+	for _, end := range ends {
+		testenv.Until(t, "the data is sent again and again", func() bool {
+			return dial.Info(end).Retransmits >= retransmissions
+		})
+	}
+
+	r.line.Set(shape)
+	for _, end := range ends {
+		_, err := io.ReadFull(end, make([]byte, len("call")))
+		r.must(err)
+	}
+}
+
+// A node whose disk is full is sent no packs, and gets them when it has space again.
+//
+//weir:full-only
+func TestFullNodeLeavesTheLineIdle(t *testing.T) {
+	r := newBareLine(t, harness.LineShape{Mbit: 20, RoundTrip: 20 * time.Millisecond, Queue: 200 * time.Millisecond})
+	if r == nil {
+		return
+	}
+
+	data := filepath.Join(r.sites.dir, "p1")
+	r.must(os.Mkdir(data, 0o700))
+	r.must(syscall.Mount("weir-test", data, "tmpfs", 0, fmt.Sprintf("size=%d,mode=700", fullNodeBytes)))
+	t.Cleanup(func() { r.must(syscall.Unmount(data, syscall.MNT_DETACH)) })
+	r.startNode("--bootstrap")
+	r.startGateway(r.node, 1)
+
+	// A small epoch is sent with its commit, and a large one in packs. The node keeps enough space
+	// for its Raft log, so that it still opens sessions.
+	filler := filepath.Join(data, "filler")
+	for _, bytes := range []int{200 << 10, 8 << 20} {
+		space := reserve.Measure(data)
+		run(t, r.ctx, "fallocate", "-l", fmt.Sprint(space.Free-reserve.NewPacks.Leaves(space.Reserve())+(64<<10)), filler)
+		r.write(bytes)
+		r.awaitRefusals(2)
+
+		before := r.line.Out.Bytes.Load()
+		r.awaitRefusals(4)
+		carried := r.line.Out.Bytes.Load() - before
+		t.Logf("four attempts with %d bytes have cost %d", bytes, carried)
+		if carried > 100<<10 {
+			t.Error("packs were sent although the node is full")
+		}
+
+		r.must(os.Remove(filler))
+		waitDisks(t, r.ctx, r.gateway, r.volumes...)
+	}
+	verified(t, r.ctx, r.gateway)
+}
+
+// awaitRefusals returns when n more sessions have ended because the node is full.
+func (r *lineRig) awaitRefusals(n int) {
+	count := func() int {
+		log, err := os.ReadFile(r.gateway.Log)
+		r.must(err)
+		return len(regexp.MustCompile(`session ended.*(full|no space)`).FindAll(log, -1))
+	}
+	goal := count() + n
+	testenv.Until(r.t, "the node refuses the epoch", func() bool { return count() >= goal })
 }
 
 // restart kills a daemon, and starts it again.
@@ -238,9 +365,12 @@ func TestBrokenUploadLosesLittle(t *testing.T) {
 		"a restart of the node":    func() { r.restart(&r.node) },
 		"a restart of the gateway": func() { r.restart(&r.gateway) },
 	} {
+		// The second write changes the start of the epoch that is being sent.
 		before := r.line.Out.Bytes.Load()
 		written := r.write(6 << 20)
-		r.awaitBytes(5 << 20)
+		r.awaitBytes(4 << 20)
+		written += r.write(64 << 10)
+		r.awaitBytes(1 << 20)
 		interrupt()
 		waitDisks(t, r.ctx, r.gateway, r.volumes...)
 
@@ -355,6 +485,42 @@ func TestTunnelBeginsToDropLargePackets(t *testing.T) {
 		r.write(2 << 20)
 		waitDisks(t, r.ctx, r.gateway, r.volumes...)
 	}
+	r.awaitOneMTUEvent()
+}
+
+// An export continues when a tunnel begins to drop the node's large packets.
+//
+//weir:full-only
+func TestTunnelBeginsToDropDuringAnExport(t *testing.T) {
+	shape := harness.LineShape{Mbit: 20, RoundTrip: 20 * time.Millisecond, Queue: 200 * time.Millisecond}
+	r := newLineRig(t, shape, 1)
+	if r == nil {
+		return
+	}
+
+	// The gateway has other content afterwards, so it must read the point from the node.
+	written := r.write(8 << 20)
+	weir(t, r.ctx, r.gateway, "snapshot", "create", "v0@before")
+	r.write(8 << 20)
+	waitDisks(t, r.ctx, r.gateway, r.volumes...)
+
+	before := r.line.Back.Bytes.Load()
+	connects := r.line.Out.Connects.Load()
+	var tunnel sync.WaitGroup
+	defer tunnel.Wait()
+	exporting, stop := context.WithCancel(r.ctx)
+	defer stop()
+	tunnel.Go(func() {
+		for exporting.Err() == nil && r.line.Back.Bytes.Load() < before+written/4 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		shape.MTU = 1420
+		r.line.Set(shape)
+	})
+
+	began := time.Now()
+	weir(t, r.ctx, r.gateway, "snapshot", "export", "v0@before", filepath.Join(t.TempDir(), "v0.img"))
+	t.Logf("the export took %.1f s and %d new connections", time.Since(began).Seconds(), r.line.Out.Connects.Load()-connects)
 	r.awaitOneMTUEvent()
 }
 
