@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,10 +14,11 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // uploaderHeap switches a node with the given amount of content to a bucket, and returns by how
-// much the live heap has grown when the first object is sent. The uploader then holds all frames
+// much the live heap has grown while the first objects are sent. The uploader then holds all frames
 // that it has collected.
 func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 	t.Chdir(t.TempDir())
@@ -42,11 +44,18 @@ func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 	}
 
 	before := live()
+	var once sync.Once
 	p.mem.Fault(func(call, _ string) error {
 		if call != "put" {
 			return nil
 		}
-		grown = live() - before
+		once.Do(func() {
+			testenv.Until(t, "the uploader has stopped building objects", func() bool {
+				previous := grown
+				grown = live() - before
+				return max(grown-previous, previous-grown) < 64<<10
+			})
+		})
 		return buckettest.ErrInjected
 	})
 

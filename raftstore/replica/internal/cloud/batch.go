@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/bucket"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
@@ -23,7 +21,7 @@ const (
 )
 
 // batch collects the frames of a few packs, so that small packs share objects. It is empty again
-// after upload.
+// after start.
 type batch struct {
 	u   *Uploader
 	now time.Time
@@ -73,18 +71,23 @@ func (b *batch) add(no uint32, since time.Time) {
 	}
 }
 
-// upload uploads the frames. It returns false if further uploads would only run into the same
-// timeout.
-func (b *batch) upload(ctx context.Context) bool {
+// start starts the uploads of the frames. It returns false if further uploads would only run into
+// the same timeout.
+func (b *batch) start(ctx context.Context) bool {
 	groups := b.frames
 	*b = batch{u: b.u, now: b.now, err: b.err}
 	for id, frames := range groups {
-		if err := b.u.uploadFrames(ctx, id, frames); err != nil {
-			b.err = errors.Join(b.err, fmt.Errorf("group %s: %w", id, err))
-			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrUnavailable) || ctx.Err() != nil {
-				return false
-			}
+		if damage := b.u.pipeline.add(ctx, id, frames); damage != nil {
+			b.err = errors.Join(b.err, fmt.Errorf("group %s: %w", id, damage))
 		}
 	}
-	return ctx.Err() == nil
+	return !b.u.pipeline.unreachable() && ctx.Err() == nil
+}
+
+// upload is like start, and waits for all uploads, including those of earlier calls of start.
+func (b *batch) upload(ctx context.Context) bool {
+	b.start(ctx)
+	err := b.u.pipeline.wait()
+	b.err = errors.Join(b.err, err)
+	return !isUnreachable(err) && ctx.Err() == nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -23,7 +24,8 @@ type newObject struct {
 	storepack.Object
 	content   []byte
 	catalogue *storepack.Catalogue
-	key       keys.ID // valid if encrypted is set
+	leaves    map[leaf.Leaf]bool // of the blocks in its frames
+	key       keys.ID            // valid if encrypted is set
 	encrypted bool
 }
 
@@ -37,7 +39,7 @@ type objectBuilder struct {
 	volumes   map[uint32]ident.VolumeID
 	numbers   map[uint32][]uint32 // all numbers of a volume, by each of them
 	newest    uint64
-	pinned    []uint32 // objects that the new one may refer to
+	pinned    []uint32 // objects that the new one may refer to; they stay pinned until it is indexed or abandoned
 }
 
 func (h *Objects) newBuilder(id ident.GroupID) *objectBuilder {
@@ -52,11 +54,9 @@ func (h *Objects) newBuilder(id ident.GroupID) *objectBuilder {
 	return b
 }
 
-// close must be called once the object is indexed or abandoned.
-func (b *objectBuilder) close() {
-	b.w.Close()
-	for _, no := range b.pinned {
-		b.objects.unpin(no)
+func (h *Objects) unpinAll(objects []uint32) {
+	for _, no := range objects {
+		h.unpin(no)
 	}
 }
 
@@ -112,10 +112,13 @@ func (h *Objects) hints(id ident.GroupID) index.Hints {
 	return h.s.Index.Hints("bucket/" + h.s.DomainOf(id))
 }
 
+// deduplicates reports whether a new object may refer to the blocks of others.
+func (h *Objects) deduplicates() bool { return h.s.Opt.Domain != nil && h.bucket.AllowsReferences() }
+
 // findCopies searches the objects of the group's deduplication domain for the blocks of frames.
 func (b *objectBuilder) findCopies(ctx context.Context, frames []store.Frame) error {
 	h := b.objects
-	if b.s.Opt.Domain == nil || !h.bucket.AllowsReferences() {
+	if !h.deduplicates() {
 		return nil
 	}
 
@@ -200,6 +203,13 @@ func (b *objectBuilder) finish() (*newObject, error) {
 		Object:    storepack.Object{Size: uint32(len(content)), Catalogue: at, Newest: b.newest},
 		content:   content,
 		catalogue: b.catalogue,
+		leaves:    map[leaf.Leaf]bool{},
+	}
+
+	for _, f := range b.catalogue.Frames {
+		for _, block := range f.Blocks {
+			o.leaves[block.Leaf] = true
+		}
 	}
 
 	if e := b.w.Builder.Encrypter; e != nil {

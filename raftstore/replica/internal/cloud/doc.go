@@ -9,10 +9,13 @@
 // entry may refer to it. It deletes the object when the nodes have confirmed that their durable
 // state has no reference to it.
 //
+// Uploads overlap, and the cluster may agree on the objects in any order. An object refers only to
+// objects that this node has indexed.
+//
 // # Existing content is not a backlog
 //
 // The packs from before the switch to a bucket are uploaded in batches of about 64 MiB, with all
-// new packs before each batch. When it sends its first object, the uploader holds 11 MB of live
-// heap for 1 GiB of highly compressible content, and 10 MB for 10 GiB. TestUploaderMemory measures
-// that.
+// new packs before each batch. While it sends its first object, the uploader holds 7 MB of live heap
+// for 1 GiB of highly compressible content, and the same for 10 GiB. TestUploaderMemoryIsBounded
+// measures that.
 package cloud

@@ -16,7 +16,7 @@ import (
 
 // Timing of the Uploader.
 const (
-	uploadPollMax = 5 * time.Second // longest pause between two rounds
+	uploadPollMax = 5 * time.Second // longest time from the start of a round to the next, unless the round takes longer
 	indexWait     = time.Minute     // time allowed for this node to index an object that it has uploaded
 	rankPatience  = 2               // upload delays that a replica waits for each replica ranked before it
 )
@@ -31,6 +31,7 @@ type Uploader struct {
 	objects  *Objects
 	groups   *group.Table
 	deleter  PackDeleter
+	pipeline *pipeline
 	seen     map[uint32]time.Time       // when each recent pack was first seen
 	groupsIn map[uint32][]ident.GroupID // the groups that have blocks in each of those that is closed
 	tried    map[uint32]int64           // live block counts of objects that a rewrite could not empty
@@ -50,6 +51,7 @@ func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader
 		objects:     h,
 		groups:      groups,
 		deleter:     deleter,
+		pipeline:    newPipeline(h),
 		referenced:  map[ident.GroupID]map[uint32]bool{},
 		SearchLimit: searchLimit,
 		passes:      map[ident.GroupID]*store.Search{},
@@ -65,8 +67,10 @@ func (u *Uploader) Run() {
 	s.LowerPriority()
 
 	t := NewManifestWriter(u.objects, u.groups, u.deleter)
-	for u.converting || backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
-		uploadErr := u.Round(s.Ctx, time.Now())
+	every := min(u.objects.uploadAfter/2, uploadPollMax)
+	for began := time.Now(); u.converting || backoff.Sleep(s.Ctx, every-time.Since(began)) == nil; {
+		began = time.Now()
+		uploadErr := u.Round(s.Ctx, began)
 		rewriteErr := u.RewriteSparse(s.Ctx)
 		err := errors.Join(uploadErr, rewriteErr)
 		manifestErr := t.round(s.Ctx, time.Now())
@@ -94,8 +98,8 @@ func (u *Uploader) Round(ctx context.Context, now time.Time) error {
 		if u.anyDue(no, now) {
 			b.add(no, u.seen[no])
 		}
-		if b.full() && !b.upload(ctx) {
-			return errors.Join(err, b.err)
+		if b.full() && !b.start(ctx) {
+			break
 		}
 	}
 
@@ -174,65 +178,9 @@ func (u *Uploader) anyDue(no uint32, now time.Time) bool {
 	return !known || slices.ContainsFunc(groups, func(id ident.GroupID) bool { return u.isDue(id, now.Sub(u.seen[no])) })
 }
 
-// uploadFrames uploads the live blocks of a group's frames as a series of objects. It skips
-// unreadable frames, so that they do not hold up the others, and returns the first such error at
-// the end.
+// uploadFrames is pipeline.add, and waits for the uploads.
 func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []store.Frame) error {
-	slices.SortFunc(frames, func(a, b store.Frame) int {
-		for _, d := range []int64{int64(a.Head.Volume) - int64(b.Head.Volume), int64(a.Head.Point) - int64(b.Head.Point),
-			int64(a.Head.Slots[0].Slot) - int64(b.Head.Slots[0].Slot)} {
-			if d != 0 {
-				return int(min(max(d, -1), 1))
-			}
-		}
-		return 0
-	})
-
-	var bad error
-	for len(frames) > 0 {
-		b := u.objects.newBuilder(id)
-		built, n, err := b.build(ctx, frames)
-		if err == nil && built != nil {
-			err = u.upload(ctx, id, built)
-		}
-		b.close()
-		if err != nil {
-			return err
-		}
-		frames, bad = frames[n:], cmp.Or(bad, b.w.Damage)
-	}
-
-	return bad
-}
-
-// upload stores an object in the bucket, makes the cluster agree on it, and waits until this node
-// has indexed it.
-func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
-	h := u.objects
-	if o.encrypted {
-		if err := h.publishKey(ctx, o.key); err != nil {
-			return err
-		}
-	}
-
-	if o.ID, err = h.bucket.Put(ctx, o.content); err != nil {
-		return err
-	}
-	if err := h.bucket.PutCatalogue(ctx, o.ID, o.content[o.Catalogue:]); err != nil {
-		return err
-	}
-
-	h.cacheCatalogue(o.ID, o.catalogue)
-	for i := range o.catalogue.Frames {
-		f := &o.catalogue.Frames[i]
-		h.bucket.SetCached(o.ID, f.At, o.content[f.At:f.At+f.Len])
-	}
-
-	no, err := h.bucket.Add(ctx, id, o.Object)
-	if err != nil {
-		h.dropCatalogue(o.ID)
-		return err
-	}
-
-	return h.waitIndexed(ctx, no)
+	damage := u.pipeline.add(ctx, id, frames)
+	err := u.pipeline.wait()
+	return cmp.Or(err, damage)
 }
