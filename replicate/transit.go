@@ -16,6 +16,10 @@ import (
 // duration of the earlier epochs describes a shorter one better.
 const transitRateAfter = 3 * time.Second
 
+// A stored pack is charged one more byte on the link for each overheadShare of its bytes. Framing,
+// other calls and repeated uploads then cause no lasting error.
+const overheadShare = 32
+
 // transit estimates how much of the epochs in flight has reached the provider. On a slow link, one
 // epoch takes minutes, and its commit would be the only sign of progress. It is safe for concurrent
 // use.
@@ -92,8 +96,7 @@ func (e *epochTransit) packMade(p pack.Pack, packaged float64) {
 	t.packs = append(t.packs, made)
 }
 
-// packStored records that the provider has a pack. The count of carried bytes starts again, so that
-// other calls and repeated uploads cause no lasting error.
+// packStored records that the provider has a pack. The later packs have crossed in part by then.
 func (e *epochTransit) packStored(id pack.ID) {
 	t := e.transit
 	t.mu.Lock()
@@ -101,8 +104,9 @@ func (e *epochTransit) packStored(id pack.ID) {
 
 	if i := slices.IndexFunc(t.packs, func(p packTransit) bool { return p.epoch == e && p.id == id }); i >= 0 {
 		e.stored += t.packs[i].fraction
+		size := t.packs[i].linkBytes
+		t.mark = min(t.mark+size+size/overheadShare, t.carriedBytes())
 		t.packs = slices.Delete(t.packs, i, i+1)
-		t.mark = t.carriedBytes()
 	}
 }
 

@@ -43,7 +43,9 @@ func TestTransitFollowsTheLink(t *testing.T) {
 	expect(0.75, 0)
 	first.packStored(packOf(1, 0).ID)
 	expect(0.75, 0)
+
+	// The acknowledgement arrives when a part of the next pack has crossed.
+	carried += 384
 	first.packStored(deduplicated.ID)
-	carried += 100
-	expect(1, 0.1)
+	expect(1, 0.3)
 }

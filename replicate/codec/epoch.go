@@ -73,6 +73,8 @@ type collector struct {
 
 	state leaf.State // the sum of the changes to the state hashes so far
 	end   *PackEnd   // of the pack that was last emitted or added to small
+
+	doneWeight, weight int64 // of the pieces collected so far, and of all; see piece.weight
 }
 
 // running is a job that has been handed to the WorkerPool.
@@ -91,6 +93,9 @@ func (c *collector) run(ctx context.Context) error {
 			return err
 		}
 	}
+
+	c.doneWeight = piecesWeight(c.pieces[:c.done])
+	c.weight = piecesWeight(c.pieces)
 
 	for wave := range slices.Chunk(c.pieces[c.done:], wavePieces) {
 		c.enc.insertPending()
@@ -171,13 +176,23 @@ func (c *collector) take(j *job) error {
 	markDue := c.resumable && (c.done+1)%piecesPerMark == 0 && j.hasBulkPacks()
 	c.addResults(j)
 
+	// The packs of a piece count in proportion to their sizes.
+	var packBytes, takenBytes int
+	for _, p := range j.packs {
+		packBytes += len(p.Bytes)
+	}
+
 	for i, p := range j.packs {
 		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= c.sizes.least { // only wire packs have an order
 			if err := c.putSmall(); err != nil {
 				return err
 			}
 		}
-		c.enc.packaged = (float64(c.done) + float64(i+1)/float64(len(j.packs))) / float64(len(c.pieces))
+
+		takenBytes += len(p.Bytes)
+		ofPiece := float64(takenBytes) / float64(packBytes)
+		c.enc.packaged = (float64(c.doneWeight) + ofPiece*float64(j.piece.weight())) / float64(c.weight)
+
 		c.end = ends[i]
 		if p.ID.IsZero() {
 			c.join(p, j.largest)
@@ -186,6 +201,7 @@ func (c *collector) take(j *job) error {
 		}
 	}
 
+	c.doneWeight += j.piece.weight()
 	c.done++
 	if markDue {
 		return c.putSmall()

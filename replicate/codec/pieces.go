@@ -41,6 +41,17 @@ func piecesBytes(pieces []piece) (bytes int64) {
 	return bytes
 }
 
+// piecesWeight returns the sum of the weights of the pieces.
+func piecesWeight(pieces []piece) (weight int64) {
+	for i := range pieces {
+		weight += pieces[i].weight()
+	}
+	return weight
+}
+
+// weight returns the size of p for Encoder.Progress. A piece with only zeroes counts as one byte.
+func (p *piece) weight() int64 { return max(p.bytes, 1) }
+
 // stretch is the part of a piece that belongs to one pass and one volume.
 type stretch struct {
 	position

@@ -128,23 +128,23 @@ func TestStatusShowsTheLink(t *testing.T) {
 }
 
 // awaitProgress waits until a first copy of size random bytes is said to have reached each of several
-// marks, with a time left. The progress may be about a pack ahead of the line's count. It trails that
-// count while a busy node acknowledges late, but by much less than the first commit would.
+// marks, with a time left. The progress must stay near the line's count, which includes the headers
+// of the packets and the other calls.
 func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSync) {
 	r.t.Helper()
-	const aheadMax, trailMax = 2 << 20, 8 << 20
-	for _, mark := range []int64{1 << 20, 2 << 20} {
+	for _, mark := range []int64{1 << 20, 2 << 20, 3 << 20} {
 		r.awaitBytes(before + mark - r.line.Out.Bytes.Load())
 		testenv.Until(r.t, "the progress follows the line", func() bool {
+			least := (r.line.Out.Bytes.Load()-before)*85/100 - 256<<10
 			f := progress()
-			carried := r.line.Out.Bytes.Load() - before
+			most := r.line.Out.Bytes.Load() - before + 64<<10
 			if f == nil || f.TotalBytes != size {
 				r.t.Fatalf("the first copy of %d bytes is described as %+v", size, f)
 			}
 
 			sent := size - f.LeftBytes
-			if sent > carried+aheadMax || sent < carried-trailMax {
-				r.t.Fatalf("%+v: %d bytes are said to be sent, but the line has carried %d", f, sent, carried)
+			if sent < least || sent > most {
+				r.t.Fatalf("%+v: %d bytes are said to be sent, want %d to %d", f, sent, least, most)
 			}
 			return sent >= mark && f.SecondsLeft > 0
 		})
