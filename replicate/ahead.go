@@ -51,6 +51,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 		s.indexer.memory.touch()
 		s.indexer.enforceBudget()
 		s.ahead.effort = s.effortOf(h.epoch, e)
+		s.stages.Overlap()
 		s.pack(ctx, s.ahead, s.packager, term, e.Volumes(), c.Point(), statesOf(c))
 	}
 

@@ -156,6 +156,7 @@ func (m *Meter) End(hostBytes, packBytes int64) Epoch {
 func (m *Meter) EndEarlier(hostBytes, packBytes int64) Epoch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.mu.progress.dropEarlier(m.now())
 	return m.endLocked(hostBytes, packBytes)
 }
 

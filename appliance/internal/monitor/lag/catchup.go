@@ -10,6 +10,9 @@ const (
 // one and still predict its rate. The time of a small epoch is dominated by round trips.
 const similarFactor = 8
 
+// alikeFactor is the largest factor between the predicted compression of writes that count as alike.
+const alikeFactor = 2
+
 // catchUp estimates the seconds until the group has caught up. It returns notKnown without enough
 // data, and never if the group cannot catch up at the current rates.
 func (f *Facts) catchUp() float64 {
@@ -42,6 +45,8 @@ func (f *Facts) relativeCost(queued int64, rate float64) float64 {
 		return 1
 	}
 
+	expected = f.corrected(expected, queued)
+
 	var seconds float64
 	switch {
 	case f.sending():
@@ -54,6 +59,25 @@ func (f *Facts) relativeCost(queued int64, rate float64) float64 {
 	}
 
 	return seconds * rate / float64(queued)
+}
+
+// corrected returns the pack bytes of the queued host bytes, for which the tags predict expected.
+// Until an epoch of such writes is committed, the tags do not know how well they compress. If they
+// predict about the same for the current epoch, its packs show their error.
+func (f *Facts) corrected(expected, queued int64) int64 {
+	u := &f.Stages.UnderWay
+	if u.Expected <= 0 || u.Packaged <= 0 {
+		return expected
+	}
+
+	ofQueued := float64(expected) / float64(queued)
+	ofCurrent := float64(u.Expected) / float64(u.HostBytes)
+	if max(ofQueued, ofCurrent) > alikeFactor*min(ofQueued, ofCurrent) {
+		return expected
+	}
+
+	made := float64(u.Made) / u.Packaged
+	return min(int64(float64(expected)*made/float64(u.Expected)), queued)
 }
 
 // sending reports whether packs of the current epoch wait for a link whose rate is known.

@@ -78,3 +78,42 @@ func TestCatchUpUsesExpectedBytes(t *testing.T) {
 		}
 	}
 }
+
+// The tags expect a third of the bytes for a backlog that does not compress. The time left stays
+// right while a link of 1 MB/s carries its epochs, which overlap.
+func TestCatchUpWithWrongTags(t *testing.T) {
+	const epoch, epochs, link = 30e6, 4, 1e6
+	now, carried, waiting := time.Unix(1e9, 0), int64(0), int64(epochs*epoch)
+	m := stages.NewMeter(func() time.Time { return now })
+	begin := func() {
+		m.Begin(epoch, epoch/3, func() int64 { return carried })
+		m.PackFinished(epoch, 1)
+		m.PackQueued(epoch)
+		m.Enter(stages.Sending)
+	}
+
+	begin()
+	for carried < (epochs-1)*epoch {
+		now = now.Add(time.Second)
+		carried += link
+		switch carried % epoch {
+		case epoch / 3:
+			m.Overlap()
+			begin()
+		case link: // the commit follows the last pack
+			if carried > epoch {
+				m.EndEarlier(epoch, epoch)
+				waiting -= epoch
+			}
+		}
+
+		f := behind(nil)
+		f.Waiting, f.Expected = waiting, waiting/3
+		f.Dirtying = 0
+		f.Stages = m.Reading()
+		got, want := Explain(f).CatchUp, float64(epochs*epoch-carried)/link
+		if carried > link && math.Abs(got-want) > 1 {
+			t.Fatalf("after %d MB: %.0f s left, want %.0f", carried/1e6, got, want)
+		}
+	}
+}
