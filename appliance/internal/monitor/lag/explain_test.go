@@ -133,5 +133,14 @@ func TestOnlyAFullLinkShouldBeFaster(t *testing.T) {
 		if !strings.Contains(got.Reason, reason) || strings.Contains(got.Action, "faster link") != (use == rpc.LineFull) {
 			t.Errorf("use %d: %s\ndo: %s", use, got.Reason, got.Action)
 		}
+
+		limited, local := f, f
+		limited.Limit = &api.Limit{InForce: "2Mbit", Shared: true}
+		local.Line.Local = true
+		for cause, f := range map[string]Facts{"limit of 2Mbit": limited, "on this computer": local} {
+			if got := Explain(f); !strings.Contains(got.Reason, cause) || strings.Contains(got.Action, "faster link") {
+				t.Errorf("use %d: %s\ndo: %s", use, got.Reason, got.Action)
+			}
+		}
 	}
 }

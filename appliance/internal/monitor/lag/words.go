@@ -100,12 +100,15 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 
 	// Time spent on the link does not show that the link is full.
 	fewerBytes := api.Step("to send fewer bytes", "weir volume sensitivity VOLUME thorough")
-	switch f.Line.Use {
-	case rpc.LineIdle:
+	switch use := f.Line.Use; {
+	case f.Line.Local:
+		reason += "; the node runs on this computer, so the network is not the cause"
+		action = "look for other load on this computer's processors and disks"
+	case use == rpc.LineIdle:
 		reason += fmt.Sprintf("; the link is not full at present, and a round trip takes %v", f.Line.RoundTrip.Round(time.Millisecond))
 		action = api.Step("more bandwidth would not help now; if the lag does not shrink, look for a long round trip or lost packets in the line \"link\" of",
 			"weir status")
-	case rpc.LineLossy:
+	case use == rpc.LineLossy:
 		reason += fmt.Sprintf("; the link loses %.1f %% of the packets although it is not congested", 100*f.Line.Loss)
 		action = api.Steps(api.Step("find out where the packets are lost; Weir copes with the loss only if the kernel has BBR, which this loads",
 			"modprobe tcp_bbr"), fewerBytes)
