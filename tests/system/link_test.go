@@ -81,7 +81,11 @@ func TestGatewayLimitCoversBothDirections(t *testing.T) {
 // The gateway's limit does not apply to a node on the same computer.
 func TestGatewayLimitSparesItsOwnNode(t *testing.T) {
 	ctx, began := testContext(t, 4*time.Minute), time.Now()
-	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--limit", "512kbit"))
+	d := start(t, ctx, upSpec(t, "--volume", "v:64M"))
+	if out := weir(t, ctx, d, "group", "limit", "--all", "512kbit"); !strings.Contains(out, "has no effect") {
+		t.Errorf("the command does not say that the limit has no effect:\n%s", out)
+	}
+
 	const size = 24 << 20 // needs more than the test's four minutes at the limit
 	content := make([]byte, 1<<20)
 	host := dialNBD(t, d, "v")
@@ -137,7 +141,7 @@ func (r *lineRig) awaitProgress(before, size int64, progress func() *api.FirstSy
 		testenv.Until(r.t, "the progress follows the line", func() bool {
 			least := (r.line.Out.Bytes.Load()-before)*85/100 - 256<<10
 			f := progress()
-			most := r.line.Out.Bytes.Load() - before + 64<<10
+			most := r.line.Out.Bytes.Load() - before + 320<<10 // a write to the socket counts before it has returned
 			if f == nil || f.TotalBytes != size {
 				r.t.Fatalf("the first copy of %d bytes is described as %+v", size, f)
 			}

@@ -28,12 +28,18 @@ func (g *Shared) Link() api.Link {
 	figures := g.Cluster.Line.Figures()
 	return api.Link{
 		Limit:            g.limit.Describe(),
-		Local:            figures.Local,
+		Local:            figures.Local || g.hasOnlyOwnNode(),
 		RoundTripSeconds: figures.RoundTrip.Seconds(),
 		Loss:             figures.Loss,
 		SentRate:         figures.Sent,
 		ReceivedRate:     figures.Received,
 	}
+}
+
+// hasOnlyOwnNode reports whether the cluster's only node runs in this process. Unlike the figures of
+// the line, that is known without any traffic.
+func (g *Shared) hasOnlyOwnNode() bool {
+	return g.Proc.CheckStarted() == nil && g.Cluster.LocalNode != nil && g.Cluster.LocalNode.IsOnlyMember()
 }
 
 // ChangeLimit durably changes the gateway's bandwidth limit. It also works during a restore for

@@ -196,7 +196,15 @@ func groupLimit(r *cli.Remote) *cobra.Command {
 			return client.Do(c.Context(), d, calls.SetLimit, calls.With[api.LimitChange]{Body: *limit})
 		}
 		return *cmp.Or(st.Link, new(api.Link)), nil
-	}, func(p *output.Printer, l api.Link) { showLimit(p, "the gateway", l.Limit) })
+	}, func(p *output.Printer, l api.Link) {
+		showLimit(p, "the gateway", l.Limit)
+		limits := l.Limit != nil && (l.Limit.BitsPerSecond > 0 || !l.Limit.Until.IsZero())
+		if limits && l.Local {
+			p.Line("The node runs on this computer, so the gateway's limit has no effect on the traffic to it.")
+			p.Line("%s", api.Step("A group's own limit applies to any node. To set one, run",
+				"weir group limit "+shell.Word(l.Limit.Schedule)+" GROUP"))
+		}
+	})
 
 	c := &cobra.Command{
 		Use:   "limit [SCHEDULE] [GROUP]",
