@@ -57,7 +57,7 @@ func NewS3(opt S3Options) (Client, error) {
 		opt:       opt,
 		bucket:    opt.Address.Bucket,
 		keys:      &keyring{from: opt.Keys, keys: opt.Keys.value()},
-		transport: watchedTransport{t},
+		transport: watchedTransport{dividedTransport{large: t.Clone(), other: t}},
 	}
 
 	// For Amazon's hosts, the client calls the host of the region that it signs for, whatever the
@@ -101,6 +101,20 @@ func (s *s3) inRegion(call func(*minio.Client) error) error {
 		return err
 	}
 	return call(s.now.Load().Client)
+}
+
+// largeRequestBytes is the size from which an upload needs many round trips on a new connection.
+const largeRequestBytes = 1 << 20
+
+// dividedTransport keeps separate connections for large uploads. Few connections then carry all of
+// them, and keep what TCP has learned about the path: its window, and whether it needs BBR.
+type dividedTransport struct{ large, other http.RoundTripper }
+
+func (t dividedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.ContentLength >= largeRequestBytes {
+		return t.large.RoundTrip(r)
+	}
+	return t.other.RoundTrip(r)
 }
 
 const connectTimeout = 30 * time.Second
