@@ -1,6 +1,9 @@
 package replicate
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/stages"
 )
@@ -22,6 +25,14 @@ type linkMeter struct {
 	sent, waited  float64 // decaying sums over large epochs: pack bytes, and seconds spent waiting for the link
 	slow          bool    // the link is slower than slowRate
 	burstPressure codec.Pressure
+	roundTrip     time.Duration // the shortest time on the link of a small epoch; 0: there was none
+}
+
+// noteRoundTrip learns from a small epoch, whose time on the link may be only that of its commit.
+func (m *linkMeter) noteRoundTrip(e *stages.Epoch) {
+	if link := e.Times[stages.Link]; e.PackBytes < slowSample && link > 0 {
+		m.roundTrip = min(cmp.Or(m.roundTrip, link), link)
+	}
 }
 
 func (m *linkMeter) fast() bool { return m.sent > 0 && m.sent >= fastRate*m.waited }
@@ -44,7 +55,9 @@ func (m *linkMeter) noteRate(e *stages.Epoch) {
 // less than half the time and produces a third more bytes, so the thresholds are far apart to avoid
 // oscillation.
 func (m *linkMeter) noteBottleneck(used codec.Effort, e *stages.Epoch) {
-	link, packaging := e.Times[stages.Link], e.Times[stages.Packaging]
+	// Fewer bytes would not shorten the round trips of the last pack and of the commit.
+	link := max(e.Times[stages.Link]-2*m.roundTrip, 0)
+	packaging := e.Times[stages.Packaging]
 	m.sent = m.sent/2 + float64(e.PackBytes)
 	m.waited = m.waited/2 + link.Seconds()
 

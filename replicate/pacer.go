@@ -21,6 +21,11 @@ const (
 	// firstRoundBacklog is the least that is assumed to follow an epoch of a machine's first copy.
 	firstRoundBacklog = 64 << 20
 
+	// An epoch of at least copyStartMin bytes that is cut from the start of a fast copy gets the work
+	// of one with copyEpochBytes, like the epochs that follow it.
+	copyStartMin   = 4 << 20
+	copyEpochBytes = 64 << 20
+
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they
 	// are not overlapped; see overlaps.
 	overlapMax = 10 * time.Second
@@ -81,6 +86,11 @@ func (d demand) fastSince(start time.Time) bool {
 	return !start.IsZero() && float64(d.bytes) >= fastRate*d.sealed.Sub(start).Seconds()
 }
 
+// inFastCopy reports whether hosts wrote the epoch in large writes at fastRate or more, and continue.
+func (d demand) inFastCopy() bool {
+	return d.bytes >= copyStartMin && d.bulk > d.bytes/2 && !d.scattered() && d.followed && d.fastSince(d.began)
+}
+
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs
 // rebuilt after a broken session equal those already sent.
 type effort struct {
@@ -114,6 +124,12 @@ func (p *pacer) choose(next demand) effort {
 		chosen = p.burstEffort(max(p.burst+next.backlog, p.least))
 	case p.link.slow && mayWorkHarder:
 		chosen.Pressure = codec.SlowLink
+	}
+
+	// The timer cuts the first epoch of a copy at any size. With the searches of a small epoch, it
+	// would take several times as long as a full one, and the whole copy would wait for it.
+	if next.inFastCopy() && !p.link.slow {
+		chosen.BurstBytes = max(chosen.BurstBytes, copyEpochBytes-next.bytes)
 	}
 
 	// The next epoch belongs to the same burst if a backlog remains, or if it follows bulk packs
@@ -171,6 +187,8 @@ func (p *pacer) committed(e effort, measured stages.Epoch) {
 	if e.bytes >= p.least {
 		p.took = measured.Times.Busy()
 		p.link.noteBottleneck(e.Effort, &measured)
+	} else {
+		p.link.noteRoundTrip(&measured)
 	}
 }
 

@@ -139,6 +139,23 @@ func TestPacerChoosesBulk(t *testing.T) {
 	}
 }
 
+// The round trips at the end of an epoch do not make a long link look slow.
+func TestPacerDiscountsRoundTrips(t *testing.T) {
+	const large, roundTrip = 4 * burstMin, 150 * time.Millisecond
+	for sending, fast := range map[time.Duration]bool{100 * time.Millisecond: true, time.Second: false} {
+		p := stoppedPacer()
+		for _, link := range []time.Duration{roundTrip, time.Minute} { // the second has waited behind other data
+			p.committed(effort{bytes: 4096}, stages.Epoch{PackBytes: 100, Times: stages.Times{stages.Link: link}})
+		}
+
+		times := stages.Times{stages.Packaging: 500 * time.Millisecond, stages.Link: sending + 2*roundTrip}
+		p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large / 4, Times: times})
+		if e := p.choose(demand{bytes: large, backlog: large}); e.Bulk != fast {
+			t.Errorf("after %v of sending, the effort is %+v", sending, e)
+		}
+	}
+}
+
 // Replication that catches up with a fast writer keeps using bulk packs, until the writer slows
 // down.
 func TestBurstContinuesWithFastWriter(t *testing.T) {
@@ -193,6 +210,28 @@ func TestCopyIsHurriedFromStartToEnd(t *testing.T) {
 			if got.Bulk != e.hurried || (got.Pressure == codec.MaxPressure) != e.hurried || (got.BurstBytes > 0) != e.hurried {
 				t.Errorf("%s: epoch %d has the effort %+v", name, i, got)
 			}
+		}
+	}
+}
+
+// The first epoch of a fast copy gets the work of a full epoch, however early the timer has cut it.
+func TestStartOfACopyCountsAsAFullEpoch(t *testing.T) {
+	const size = 12 << 20
+	for name, c := range map[string]struct {
+		change func(*pacer, *demand)
+		want   int64
+	}{
+		"start of a copy": {func(*pacer, *demand) {}, copyEpochBytes},
+		"single epoch":    {func(_ *pacer, d *demand) { d.followed = false }, size},
+		"slow writer":     {func(_ *pacer, d *demand) { d.sealed = d.began.Add(time.Second) }, size},
+		"database":        {func(_ *pacer, d *demand) { d.writes = size >> 13 }, size},
+		"slow link":       {func(p *pacer, _ *demand) { p.link.slow = true }, size},
+	} {
+		p, began := stoppedPacer(), time.Unix(1e9, 0)
+		d := demand{bytes: size, bulk: size, writes: 12, began: began, sealed: began.Add(time.Second / 10), followed: true}
+		c.change(p, &d)
+		if got := size + p.choose(d).BurstBytes; got != c.want {
+			t.Errorf("%s: it gets the work of %d bytes, want %d", name, got, c.want)
 		}
 	}
 }
