@@ -2,7 +2,7 @@
 
 GO       ?= go
 STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
-GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.10.0
+GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 RUNNER      = $(GO) run ./tests/runner
 
 # One build mode lets the product, the linters and the tests share the build cache.

@@ -3,7 +3,7 @@
 # finds exported functions, and functions that only their own tests call.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-found=$(${GO:-go} run golang.org/x/tools/cmd/deadcode@v0.51.0 -f '{{range .Funcs}}{{println $.Path .Name}}{{end}}' ./... |
+found=$(${GO:-go} run golang.org/x/tools/cmd/deadcode@v0.54.0 -f '{{range .Funcs}}{{println $.Path .Name}}{{end}}' ./... |
 	sed -n 's|^github.com/weirstor/weir/||p')
 if grep -vE -f <(grep '^\^' tests/lint/deadcode.allow) <<<"$found"; then
 	echo "No program calls these functions. Delete them, move them into a test file, or list them in tests/lint/deadcode.allow." >&2

@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 )
 
-const goMod = "module example.com/app\ngo 1.26\nrequire example.com/lib v1.2.3\nreplace example.com/lib => ./lib\n"
+const goMod = "module example.com/app\ngo 1.27\nrequire example.com/lib v1.2.3\nreplace example.com/lib => ./lib\n"
 
 // enterTree changes to a new source tree of a program that links one module and embeds one
 // third-party file.
@@ -21,7 +21,7 @@ func enterTree(t *testing.T) {
 		"main.go":                      "package main\nimport (\"embed\"; _ \"example.com/lib/used\")\n//go:embed web\nvar web embed.FS\nfunc main() {}\n",
 		"web/vendor/chart-1.0.js":      "draw()",
 		"web/vendor/chart-LICENSE.txt": "terms of the script",
-		"lib/go.mod":                   "module example.com/lib\ngo 1.26\n",
+		"lib/go.mod":                   "module example.com/lib\ngo 1.27\n",
 		"lib/COPYING.md":               "terms of the library",
 		"lib/NOTICE":                   "notice of the library",
 		"lib/used/license.go":          "package used // irrelevant",
