@@ -154,6 +154,7 @@ func (f *fakeCopies) Verified(g ident.GroupID) ident.Point {
 
 func (f *fakeCopies) WaitApplied(context.Context, ident.Point, ...ident.UUID) error { return nil }
 func (f *fakeCopies) Err(ident.GroupID) error                                       { return nil }
+func (f *fakeCopies) DisksExcept(map[ident.UUID]bool) []replica.DiskStatus          { return nil }
 func (f *fakeCopies) Disks() []replica.DiskStatus                                   { return nil }
 
 func (f *fakeCopies) RepairDisk(context.Context, ident.UUID) (disk.Repair, error) {

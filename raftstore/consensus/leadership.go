@@ -201,6 +201,28 @@ func (s *Server) Consistent(ctx context.Context) error {
 	return nil
 }
 
+// For startPatience after its start, a node checks at intervals of startPause whether it leads.
+const (
+	startPatience = 3 * time.Second
+	startPause    = 10 * time.Millisecond
+)
+
+// AwaitReplay lets the only node of a cluster apply its log after a start, so that a caller does not
+// take an empty list for the truth. A node with peers does not wait, because its status
+// is needed most when it finds no majority.
+func (s *Server) AwaitReplay(ctx context.Context) error {
+	for time.Since(s.began) < startPatience && !s.Leading() {
+		members := s.Members()
+		if len(members) != 1 || string(members[0].ID) != s.ID() {
+			return nil
+		}
+		if err := backoff.Sleep(ctx, startPause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Leading reports whether this node is the leader and is ready to serve requests.
 func (s *Server) Leading() bool { return s.lead.ready() }
 

@@ -28,7 +28,7 @@ func (h *Reports) Collect(ctx context.Context) {
 
 		go func() {
 			defer wg.Done()
-			r, err := h.reportOf(ctx, node)
+			r, err := h.reportOf(ctx, node, ident.GroupID{})
 			if err != nil {
 				h.log.Debug("report", "of", node.Name, "err", err)
 				return
@@ -59,22 +59,28 @@ func (h *Reports) collectIfMissing(ctx context.Context) {
 
 // reportOf returns the report of a node, which may be this one. The two nodes also exchange their
 // latest contacts with gateways.
-func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply, error) {
+func (h *Reports) reportOf(ctx context.Context, node meta.Node, only ident.GroupID) (*peer.ReportReply, error) {
 	if node.ID == h.raft.ID() {
-		return h.report(), nil
+		return h.report(only), nil
 	}
+
+	request := &peer.ReportRequest{Calls: FromCalls(h.contacts.Calls())}
+	if !only.IsZero() {
+		request.Only = only.UUID[:]
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
 	return port.Call(ctx, h.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ReportReply, error) {
-		r, err := peer.NewPeerClient(cc).Report(ctx, &peer.ReportRequest{Calls: FromCalls(h.contacts.Calls())})
+		r, err := peer.NewPeerClient(cc).Report(ctx, request)
 		h.contacts.Merge(ToCalls(r.GetCalls()))
 		return r, err
 	})
 }
 
 // NodeStatus returns the status and the report of each member. The report is nil for an unreachable
-// member.
-func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, []*peer.ReportReply) {
+// member. If only is not zero, the results may omit the other groups.
+func (h *Reports) NodeStatus(ctx context.Context, leader string, only ident.GroupID) ([]*rpc.NodeStatus, []*peer.ReportReply) {
 	voters := make(map[string]bool)
 	for _, v := range h.raft.Voters() {
 		voters[string(v.ID)] = true
@@ -97,7 +103,7 @@ func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeSta
 
 		go func() {
 			defer wg.Done()
-			rep, err := h.reportOf(ctx, node)
+			rep, err := h.reportOf(ctx, node, only)
 			if leader == "" && errors.Is(err, rpc.ErrRevoked) {
 				h.discovery.NoteRemoved(node.Address)
 			}

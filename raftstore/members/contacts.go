@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -12,7 +13,7 @@ import (
 // Contact asks all members for their latest contact with a gateway. It takes two seconds if a
 // member hangs.
 func (h *Reports) Contact(ctx context.Context, gateway string) contact.Contact {
-	_, reports := h.NodeStatus(ctx, "")
+	_, reports := h.NodeStatus(ctx, "", ident.GroupID{})
 	return h.contacts.Of(gateway, ListeningTime(reports))
 }
 

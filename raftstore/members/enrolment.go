@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/enroll"
@@ -141,7 +142,7 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 		return nil
 	}
 
-	if _, err := e.reports.reportOf(ctx, known); err == nil {
+	if _, err := e.reports.reportOf(ctx, known, ident.GroupID{}); err == nil {
 		return fmt.Errorf("%w: node %s is a member of the cluster and is online; choose another name, or stop it first to replace it",
 			rpc.ErrExists, name)
 	}

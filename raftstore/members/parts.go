@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -33,7 +34,7 @@ type Options struct {
 	SavedRoster          meta.Roster // the roster saved before the node last stopped
 	RestoredRoster       meta.Roster // from a backup
 
-	Report   func() *peer.ReportReply // returns this node's report
+	Report   func(only ident.GroupID) *peer.ReportReply // returns this node's report; zero: on all groups
 	Contacts *contact.Tracker
 	Audit    port.Audit
 	Now      func() time.Time // the wall clock

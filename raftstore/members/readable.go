@@ -173,7 +173,7 @@ func (h *Reports) Readability(s *meta.State, id ident.GroupID) Readability {
 
 // AskReadability returns the readability of a group according to new reports from all nodes.
 func (h *Reports) AskReadability(ctx context.Context, g meta.Group) Readability {
-	return ReadabilityIn(h.NodeStatus(ctx, h.raft.Name()))(g.ID, g.Replicas)
+	return ReadabilityIn(h.NodeStatus(ctx, h.raft.Name(), g.ID))(g.ID, g.Replicas)
 }
 
 // ReadabilityIn returns a function that finds the readability of a group, given the names of its

@@ -28,7 +28,7 @@ type Reports struct {
 	peers     *port.Peers
 	contacts  *contact.Tracker
 	discovery *consensus.Discovery
-	report    func() *peer.ReportReply // returns this node's report
+	report    func(only ident.GroupID) *peer.ReportReply // returns this node's report
 	clock     func() time.Time
 	log       *slog.Logger
 

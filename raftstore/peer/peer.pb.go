@@ -546,6 +546,7 @@ func (x *CallGroup) GetMoved() bool {
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*GatewayCall         `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	Only          []byte                 `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // report only on this group, and on nothing that the leader collects; release 0.8.0 ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -583,6 +584,13 @@ func (*ReportRequest) Descriptor() ([]byte, []int) {
 func (x *ReportRequest) GetCalls() []*GatewayCall {
 	if x != nil {
 		return x.Calls
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetOnly() []byte {
+	if x != nil {
+		return x.Only
 	}
 	return nil
 }
@@ -1388,9 +1396,10 @@ const file_peer_proto_rawDesc = "" +
 	"\tCallGroup\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\";\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"O\n" +
 	"\rReportRequest\x12*\n" +
-	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\"\xfb\x04\n" +
+	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\x12\x12\n" +
+	"\x04only\x18\x02 \x01(\fR\x04only\"\xfb\x04\n" +
 	"\vReportReply\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05packs\x18\x02 \x01(\x04R\x05packs\x12\x1d\n" +

@@ -27,8 +27,11 @@ func (s *Set) SetDisks(specs []DiskSpec) { s.disks.Set(specs) }
 
 // Disks probes every standby disk and returns their status, sorted by ID. The list includes disks
 // that are being detached, and detached disks that were left between two points.
-func (s *Set) Disks() []DiskStatus {
-	list := s.disks.List()
+func (s *Set) Disks() []DiskStatus { return s.DisksExcept(nil) }
+
+// DisksExcept is like Disks, but neither probes nor returns the disks whose IDs are in skip.
+func (s *Set) DisksExcept(skip map[ident.UUID]bool) []DiskStatus {
+	list := s.disks.ListExcept(skip)
 	for i := range list {
 		d := &list[i]
 		var lost ranges.Set

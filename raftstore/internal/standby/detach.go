@@ -63,7 +63,7 @@ func (s *DiskService) diskAt(ctx context.Context, d meta.Disk) (*rpc.DiskStatus,
 		list, err := s.disksAt(ctx, d.Node, d.Group)
 		return list[d.ID], err
 	}
-	for _, st := range s.copies.Disks() {
+	for _, st := range s.ownDisks(d.Group) {
 		if st.Spec.ID == d.ID {
 			return diskStatus(d, map[ident.UUID]replica.DiskStatus{d.ID: st}), nil
 		}

@@ -27,7 +27,7 @@ import (
 
 // Copies is the part of the node's local copies that writes to standby disks.
 type Copies interface {
-	Disks() []replica.DiskStatus
+	DisksExcept(skip map[ident.UUID]bool) []replica.DiskStatus
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
 	VerifyDisk(ctx context.Context, id ident.UUID) (replica.VerifyReport, error)
 	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.VerifyReport, known bool, err error)
@@ -102,6 +102,10 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	}
 
 	if !port.Forwarded(ctx) {
+		if err := s.raft.AwaitReplay(ctx); err != nil {
+			return nil, err
+		}
+
 		var elsewhere *rpc.NotLeader
 		if err := s.raft.Consistent(ctx); err != nil && (!errors.As(err, &elsewhere) || elsewhere.Address != "") {
 			return nil, err
@@ -147,11 +151,25 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	return reply, nil
 }
 
-// askNodes returns the status of this node's disks, and of the group's disks at the other nodes. A
-// zero group stands for all.
+// ownDisks probes this node's disks of a group, and those that it is detaching. A zero group stands
+// for all. The State decides to which group a disk belongs, because its node learns of a move later.
+func (s *DiskService) ownDisks(group ident.GroupID) []replica.DiskStatus {
+	if group.IsZero() {
+		return s.copies.DisksExcept(nil)
+	}
+
+	foreign := make(map[ident.UUID]bool)
+	for _, d := range consensus.View(s.raft, func(st *meta.State) []meta.Disk { return st.Disks.All() }) {
+		foreign[d.ID] = d.Group != group
+	}
+	return s.copies.DisksExcept(foreign)
+}
+
+// askNodes returns the status of the group's disks at this node and at the others. A zero group
+// stands for all.
 func (s *DiskService) askNodes(ctx context.Context, others map[string]bool, group ident.GroupID) diskReports {
 	own := make(map[ident.UUID]replica.DiskStatus)
-	for _, d := range s.copies.Disks() {
+	for _, d := range s.ownDisks(group) {
 		own[d.Spec.ID] = d
 	}
 	return diskReports{own, s.remoteDisks(ctx, others, group)}

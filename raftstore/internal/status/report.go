@@ -57,8 +57,9 @@ func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Trac
 	return &Reporter{raft: raft, contacts: contacts, opt: opt, log: log, store: st, orphans: newOrphanTracker()}
 }
 
-// Local returns this node's report.
-func (rp *Reporter) Local() *peer.ReportReply {
+// Local returns this node's report. If only is not zero, the report has just what the status of that
+// group needs, and its cost does not depend on the other groups.
+func (rp *Reporter) Local(only ident.GroupID) *peer.ReportReply {
 	used := rp.store.Usage()
 	index, _ := rp.raft.Applied()
 	r := &peer.ReportReply{
@@ -71,23 +72,25 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	}
 
 	r.DiskBytes, r.FreeBytes = store.DiskSpace(rp.opt.DataDir)
-	for _, id := range rp.orphanPacks() {
-		r.Strays = append(r.Strays, id[:])
-	}
-
-	rp.reportObjects(r)
 	rp.reportFaults(r)
 	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.ListeningTime().Milliseconds())
 
-	pins := make(map[ident.GroupID][]uint64)
-	for _, d := range rp.store.Copies.Disks() {
-		if d.Number > 0 {
-			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
+	// The leader needs the unused packs and the pins, to decide what may be deleted.
+	var pins map[ident.GroupID][]uint64
+	if only.IsZero() {
+		for _, id := range rp.orphanPacks() {
+			r.Strays = append(r.Strays, id[:])
 		}
+		rp.reportObjects(r)
+		pins = rp.diskPins()
 	}
 
 	damaged := damagedEnds(rp.opt.Damages())
 	for _, g := range rp.store.LocalGroups() {
+		if !only.IsZero() && g != only {
+			continue
+		}
+
 		m := &peer.GroupReport{
 			Group:    g.UUID[:],
 			Verified: rp.store.Verified(g),
@@ -109,6 +112,17 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	}
 
 	return r
+}
+
+// diskPins returns, for each group, the numbers of the points that this node's standby disks hold.
+func (rp *Reporter) diskPins() map[ident.GroupID][]uint64 {
+	pins := make(map[ident.GroupID][]uint64)
+	for _, d := range rp.store.Copies.Disks() {
+		if d.Number > 0 {
+			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
+		}
+	}
+	return pins
 }
 
 // reportedErrorMax limits the length of a group's error in characters, because a report must fit in
@@ -170,7 +184,8 @@ func damagedEnds(damages []*rpc.Damage) map[ident.GroupID][]*peer.Gap {
 // Report implements peer.PeerServer.
 func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.ReportReply, error) {
 	rp.contacts.Merge(members.ToCalls(r.GetCalls()))
-	return rp.Local(), nil
+	only, _ := rpc.ToGroup(r.GetOnly()) // without a valid ID, the report is complete
+	return rp.Local(only), nil
 }
 
 // reportFaults adds the problems that keep this node from storing points. r must already hold the

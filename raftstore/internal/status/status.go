@@ -1,7 +1,6 @@
 package status
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -23,7 +22,6 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/backoff"
 )
 
 // Copies is the part of the node's local copies that reports how far each group is ingested.
@@ -40,7 +38,6 @@ type Service struct {
 	copies   Copies
 	contacts *contact.Tracker
 	now      func() time.Time
-	started  time.Time // by the real clock
 
 	editions watch.Versions[describedGroup]
 	recent   watch.Recent[nodeReports]
@@ -61,7 +58,6 @@ func New(raft *consensus.Server, reports *members.Reports, copies Copies, contac
 		copies:   copies,
 		contacts: contacts,
 		now:      now,
-		started:  time.Now(),
 	}
 }
 
@@ -72,7 +68,7 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 	}
 
 	recordGatewayCall(s.contacts, port.Caller(ctx), r)
-	if err := s.awaitReplay(ctx); err != nil {
+	if err := s.raft.AwaitReplay(ctx); err != nil {
 		return nil, err
 	}
 
@@ -81,28 +77,6 @@ func (s *Service) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.Status
 		return nil, s.raft.NotLeader() // a removed node would describe an outdated cluster without a majority
 	}
 	return st, err
-}
-
-// For startPatience after its start, a node checks at intervals of startPause whether it leads.
-const (
-	startPatience = 3 * time.Second
-	startPause    = 10 * time.Millisecond
-)
-
-// awaitReplay lets the only node of a cluster apply its log after a start, so that a caller does not
-// take an empty list of groups for the truth. A node with peers does not wait, because its status
-// is needed most when it finds no majority.
-func (s *Service) awaitReplay(ctx context.Context) error {
-	for time.Since(s.started) < startPatience && !s.raft.Leading() {
-		members := s.raft.Members()
-		if len(members) != 1 || string(members[0].ID) != s.raft.ID() {
-			return nil
-		}
-		if err := backoff.Sleep(ctx, startPause); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkReport bounds the size of a gateway's report, which every node stores and relays.
@@ -149,7 +123,8 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	if q.GetWatch() {
 		r.Nodes, reports = s.recentNodeStatus(ctx, r.Leader)
 	} else {
-		r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
+		only, _ := rpc.ToGroup(q.GetOnly()) // zero unless the caller asks for one group
+		r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader, only)
 	}
 
 	if q.GetNoGroups() {
@@ -193,7 +168,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 // recentNodeStatus is members.Reports.NodeStatus for callers that poll.
 func (s *Service) recentNodeStatus(ctx context.Context, leader string) (nodes []*rpc.NodeStatus, reports []*peer.ReportReply) {
 	shared := s.recent.Get(time.Now(), consensus.View(s.raft, (*meta.State).GroupCount), func() (r nodeReports, complete bool) {
-		r.nodes, r.reports = s.reports.NodeStatus(ctx, leader)
+		r.nodes, r.reports = s.reports.NodeStatus(ctx, leader, ident.GroupID{})
 		return r, !slices.Contains(r.reports, nil)
 	})
 	for _, n := range shared.nodes {
@@ -229,14 +204,12 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 	contacts := make(map[string]contact.Contact)
 	journals := journalsIn(reports)
 	s.raft.Read(func(st *meta.State) {
-		groups := st.Groups()
-		if len(q.GetOnly()) == 0 {
-			out = make([]describedGroup, 0, len(groups))
-		}
+		groups := requestedGroups(st, q)
+		out = make([]describedGroup, 0, len(groups))
 
 		for _, g := range groups {
 			foreign := who.Role == rights.Gateway && !st.HasOwned(g.ID, who.Name)
-			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
+			if foreign && q.GetOwn() {
 				continue
 			}
 
@@ -291,6 +264,20 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 	}
 
 	return out
+}
+
+// requestedGroups returns all groups, or the only one that q names if it exists.
+func requestedGroups(st *meta.State, q *rpc.StatusRequest) []meta.Group {
+	if len(q.GetOnly()) == 0 {
+		return st.Groups()
+	}
+
+	id, _ := rpc.ToGroup(q.GetOnly()) // no group has an invalid ID
+	g, err := st.Group(id)
+	if err != nil {
+		return nil
+	}
+	return []meta.Group{g}
 }
 
 // GroupContact returns a group's contact status, given the contact c with its gateway.

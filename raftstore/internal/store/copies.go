@@ -223,6 +223,7 @@ type Copies interface {
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
 	Err(group ident.GroupID) error
 	Disks() []replica.DiskStatus
+	DisksExcept(skip map[ident.UUID]bool) []replica.DiskStatus
 	Usage() replica.Usage
 	VerifyDisk(ctx context.Context, id ident.UUID) (replica.VerifyReport, error)
 	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.VerifyReport, known bool, err error)

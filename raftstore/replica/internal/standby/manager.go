@@ -207,11 +207,18 @@ func (m *Manager) Wake(id ident.GroupID) {
 }
 
 // List probes the disks and returns their status, sorted by ID.
-func (m *Manager) List() []disk.Status {
+func (m *Manager) List() []disk.Status { return m.ListExcept(nil) }
+
+// ListExcept is like List, but neither probes nor returns the disks whose IDs are in skip.
+func (m *Manager) ListExcept(skip map[ident.UUID]bool) []disk.Status {
 	m.mu.Lock()
 	all := slices.AppendSeq(slices.Collect(maps.Values(m.byID)), maps.Keys(m.detaching))
 	list := slices.Collect(maps.Values(m.torn))
 	m.mu.Unlock()
+
+	all = slices.DeleteFunc(all, func(f *follower) bool { return skip[f.d.Status().Spec.ID] })
+	list = slices.DeleteFunc(list, func(st disk.Status) bool { return skip[st.Spec.ID] })
+
 	m.probe(all)
 	for _, f := range all {
 		list = append(list, f.d.Status())
