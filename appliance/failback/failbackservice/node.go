@@ -239,7 +239,7 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 		return err
 	}
 
-	st, err := n.Cluster.Refresh(ctx)
+	st, err := n.Cluster.RefreshGroup(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -272,7 +272,12 @@ func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 		return err
 	}
 
-	st, err := n.Cluster.Refresh(ctx)
+	id, err := groupID(o.Group)
+	if err != nil {
+		return err
+	}
+
+	st, err := n.Cluster.RefreshGroup(ctx, id)
 	g := cluster.GroupByID(st, o.Group)
 	if err != nil || g == nil {
 		return err

@@ -82,7 +82,12 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 // detachment. It is added once with the policy erase, if all nodes know that.
 func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, report func(api.Progress)) error {
 	temporary := derivedID(o, spec.GetNode()+spec.GetPlace())
-	st, err := n.Cluster.Refresh(ctx)
+	id, err := groupID(o.Group)
+	if err != nil {
+		return err
+	}
+
+	st, err := n.Cluster.RefreshGroup(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -60,6 +60,7 @@ type Client struct {
 		groupClients map[*rpc.Client]bool // the groups' clients, which are kept informed of the nodes' addresses
 		observers    []func()             // called after each poll
 
+		newer   map[string]groupAnswer       // by group ID: the results of RefreshGroup since asked
 		groups  map[string]*rpc.GroupStatus  // index of status, by the bytes of the group ID
 		disksOf map[string][]*rpc.DiskStatus // index of disks, with the same key
 	}
@@ -250,16 +251,25 @@ func (c *Client) poll(ctx context.Context) {
 	c.mu.shipping.note(c.Line.Received())
 }
 
-// storeStatusLocked caches status, unless the cached status was requested later.
+// storeStatusLocked caches status, except for what was requested later.
 func (c *Client) storeStatusLocked(status *rpc.StatusReply, asked time.Time) {
-	if asked.After(c.mu.asked) {
-		c.mu.status, c.mu.asked = status, asked
-		c.mu.groups = make(map[string]*rpc.GroupStatus, len(status.GetGroups()))
-		for _, g := range status.GetGroups() {
-			c.mu.groups[string(g.GetGroup())] = g
-		}
-		c.proc.EventLog.SetHomeNames(describe.HomeNames(status.GetGroups()))
+	if !asked.After(c.mu.asked) {
+		return
 	}
+
+	c.mu.asked = asked
+	maps.DeleteFunc(c.mu.newer, func(_ string, a groupAnswer) bool { return !a.asked.After(asked) })
+	c.mu.status = withGroups(status, c.mu.newer)
+	c.indexGroupsLocked()
+}
+
+func (c *Client) indexGroupsLocked() {
+	groups := c.mu.status.GetGroups()
+	c.mu.groups = make(map[string]*rpc.GroupStatus, len(groups))
+	for _, g := range groups {
+		c.mu.groups[string(g.GetGroup())] = g
+	}
+	c.proc.EventLog.SetHomeNames(describe.HomeNames(groups))
 }
 
 // KnownGroups returns the groups of the cached status, even if it is stale. It is for finding their
@@ -307,7 +317,8 @@ func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus
 	return c.mu.groups[string(id.UUID[:])], c.mu.disksOf[string(id.UUID[:])], c.mu.err
 }
 
-// Refresh requests the current status, caches it, and returns it.
+// Refresh requests the current status, caches it, and returns it. Its cost grows with the number of
+// groups, so work that is done for each group uses RefreshGroup.
 func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -110,12 +111,17 @@ func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 
-	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: group})
-	if err != nil {
-		return nil, apierr.FromCluster(err)
-	}
-
+	// The two calls share one round trip.
+	var st *rpc.StatusReply
+	var statusErr error
+	var asking sync.WaitGroup
+	asking.Go(func() { st, statusErr = c.Calls.Status(ctx, &rpc.StatusRequest{Only: group}) })
 	r, err := c.Calls.Disks(ctx, &rpc.DisksRequest{Group: group})
+	asking.Wait()
+
+	if statusErr != nil {
+		return nil, apierr.FromCluster(statusErr)
+	}
 	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group has no disks before its first term
 		return nil, apierr.FromCluster(err)
 	}

@@ -204,7 +204,7 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 // CheckRestorable refuses to restore a cluster's group into home if this gateway already has that
 // group under another name, or if another group here has a volume with the same name.
 func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from ident.GroupID) error {
-	if _, err := gw.cluster.Refresh(ctx); err != nil {
+	if _, err := gw.cluster.RefreshGroup(ctx, from); err != nil {
 		return err
 	}
 	_, err := gw.incomingVolumes(home, from)

@@ -154,6 +154,18 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 
+	// A group that is known by its ID needs no search through all groups.
+	id := present
+	if from != "" {
+		id.UUID, _ = ident.ParseUUID(from) // zero for a name
+	}
+	if !id.IsZero() {
+		st, _ := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{Only: id.UUID[:]}) // the search reports a failure
+		if cluster.GroupByID(st, id.String()).GetHead() != nil {
+			return id, nil
+		}
+	}
+
 	st, err := statusAfterStart(ctx, g.Cluster.Calls)
 	if err != nil {
 		return ident.GroupID{}, apierr.FromCluster(err)

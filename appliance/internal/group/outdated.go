@@ -43,7 +43,7 @@ func (g *Group) WatchHolder(migration func() string) {
 			return
 		}
 
-		st, err := g.Cluster.Refresh(ctx) // the cached status may be from before this gateway had the group
+		st, err := g.Cluster.RefreshGroup(ctx, g.Path.ID()) // the cached status may be from before this gateway had the group
 		if err != nil || !g.givenAway(cluster.GroupByID(st, g.Path.ID().String()), migration()) {
 			return
 		}

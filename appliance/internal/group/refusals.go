@@ -38,7 +38,7 @@ func (g *Group) CheckAccepted(ctx context.Context) error {
 	if !errors.Is(refused, rpc.ErrQuota) {
 		return nil
 	}
-	if _, err := g.Cluster.Refresh(ctx); err != nil { // the quota may have been raised since the refusal
+	if _, err := g.Cluster.RefreshGroup(ctx, g.Path.ID()); err != nil { // the quota may have been raised since the refusal
 		return nil
 	}
 

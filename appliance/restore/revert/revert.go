@@ -226,7 +226,7 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Re
 
 // backlog returns the group's unsent writes and its quota.
 func (x revertRun) backlog(ctx context.Context) *api.RevertBacklog {
-	_, _ = x.g.Cluster.Refresh(ctx) // the cached status is good enough
+	_, _ = x.g.Cluster.RefreshGroup(ctx, x.g.Path.ID()) // the cached status is good enough
 	p := x.g.Path.Pending()
 	out := &api.RevertBacklog{Bytes: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Quota: *x.g.Quota()}
 	if p.Draining > 0 {

@@ -181,7 +181,7 @@ func (c nodeCopies) lackPredecessor(self ident.UUID) bool {
 // fetch asks the nodes for their copies. A majority must answer, because one has received the last
 // change.
 func (l *Loader) fetch(ctx context.Context) (found nodeCopies, _ error) {
-	st, err := l.g.Cluster.Refresh(ctx)
+	st, err := l.g.Cluster.RefreshGroup(ctx, l.g.Path.ID())
 	if err != nil {
 		return found, err
 	}

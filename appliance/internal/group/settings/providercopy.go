@@ -99,7 +99,7 @@ func settingsOf(seen *rpc.GroupStatus, disks []*rpc.DiskStatus) (s AtProvider) {
 
 // restore reports the settings that the cluster refuses, and gives them up.
 func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
-	st, err := c.g.Cluster.Refresh(ctx)
+	st, err := c.g.Cluster.RefreshGroup(ctx, c.g.Path.ID())
 	if err != nil || cluster.GroupByID(st, c.g.Path.ID().String()) == nil {
 		return err
 	}

@@ -174,7 +174,7 @@ func (r *Sender) BeforeCommit(ctx context.Context) {
 	defer cancel()
 
 	if len(r.nodes()) == 0 {
-		_, _ = r.g.Cluster.Refresh(ctx) // after a failure, the periodic Sync sends them
+		_, _ = r.g.Cluster.RefreshGroup(ctx, r.g.Path.ID()) // after a failure, the periodic Sync sends them
 	}
 
 	r.Sync(ctx)
@@ -195,7 +195,7 @@ func (r *Sender) Sync(ctx context.Context) {
 // returns an error unless a majority of the voters have stored them, so that the group's next
 // gateway finds them.
 func (r *Sender) Resend(ctx context.Context) error {
-	st, err := r.g.Cluster.Refresh(ctx)
+	st, err := r.g.Cluster.RefreshGroup(ctx, r.g.Path.ID())
 	if err != nil {
 		return err
 	}
