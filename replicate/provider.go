@@ -168,8 +168,12 @@ func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
 
 // learnNodes fetches the addresses of all cluster nodes, so that a gateway that was configured with
 // only one node can find the next leader. If the call fails, the client keeps the addresses that it
-// has.
+// has. Usually the reply to an earlier call has brought them, which saves the round trip.
 func (r *Remote) learnNodes(ctx context.Context) {
+	if len(r.client.AddressBook()) > 0 {
+		return
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
 	st, err := r.calls.Status(ctx, &rpc.StatusRequest{NoGroups: true})

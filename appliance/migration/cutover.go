@@ -28,14 +28,17 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// cutover performs the steps of a cutover on a gateway.
+// cutover performs the steps of a cutover on a gateway. From Hold on, hosts wait for every round trip
+// to the cluster. Those steps therefore make no call for each volume or disk in sequence, and make
+// independent calls together.
 type cutover struct {
 	g        *group.Group
 	to       *migrate.Clone // destination of an instant cutover; otherwise nil
 	handover bool           // the destination is another gateway
 	snapshot string         // name of the last point; if empty, the name has the current time
 	report   func(api.Progress)
-	sealed   bool // Commit has sealed the group's last point
+	sealed   bool           // Commit has sealed the group's last point
+	verified *rpc.PointInfo // that point, once Verify has checked it
 
 	resumeSource func() // undoes the stop of a protected machine; nil if there was none
 }
@@ -128,21 +131,27 @@ func (c *cutover) covers(ctx context.Context, disks []migrate.Disk) error {
 	return cmp.Or(c.checkDestinations(ctx, disks), c.g.CheckFirstSync(c.g.Path.Volumes()...))
 }
 
-// checkDestinations returns an error unless every volume has a destination. Disks are matched by
-// the IDs that the cluster records, because a volume may have been replaced by another one of the
-// same name.
-func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (err error) {
+// checkDestinations returns an error unless every volume has a destination.
+func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) error {
+	if len(disks) == 0 {
+		return c.matchDestinations(nil, nil)
+	}
+
+	have, err := c.g.Disks.List(ctx)
+	if err != nil {
+		return err
+	}
+	return c.matchDestinations(disks, have)
+}
+
+// matchDestinations is checkDestinations for the disks that the cluster has. Disks are matched by the
+// IDs that the cluster records, because a volume may have been replaced by another one of the same
+// name.
+func (c *cutover) matchDestinations(disks []migrate.Disk, have []api.Disk) error {
 	volumes := c.g.Path.Volumes()
 	if len(volumes) == 0 && !c.handover { // a handover needs no destination
 		return api.WithAdvice(fmt.Errorf("%w: the group has no volume", api.ErrConflict),
 			api.Step("end the migration with", "weir migrate abort "+shell.Word(c.g.Name)))
-	}
-
-	var have []api.Disk
-	if len(disks) > 0 {
-		if have, err = c.g.Disks.List(ctx); err != nil {
-			return err
-		}
 	}
 
 	for _, v := range volumes {
@@ -191,13 +200,8 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 		return c.awaitIngest(ctx, point)
 	}
 
-	for _, v := range c.g.Path.Volumes() {
-		if _, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report); err != nil {
-			return err
-		}
-	}
-
-	return nil
+	_, err = c.g.AwaitAllDisks(ctx, point, c.report)
+	return err
 }
 
 // awaitIngest waits until the provider has verified point or a later one.
@@ -308,7 +312,14 @@ func (c *cutover) withHoldLimit(ctx context.Context) (context.Context, context.C
 }
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
-	if err := c.covers(ctx, disks); err != nil { // the gate keeps volumes from being added
+	// The gate keeps volumes from being added. Standby disks are checked below, when the cluster has
+	// listed them anyway.
+	if len(disks) == 0 {
+		if err := c.matchDestinations(nil, nil); err != nil {
+			return "", err
+		}
+	}
+	if err := c.g.CheckFirstSync(c.g.Path.Volumes()...); err != nil {
 		return "", err
 	}
 
@@ -329,16 +340,24 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 		return "", fmt.Errorf("%w: the cluster is at %d beyond the point of the cutover, %d", api.ErrConflict, point.End, end)
 	}
 
-	c.g.AnnounceLastWrite(ctx)
+	// The announcement must have ended before a rollback retracts it.
+	var announcing sync.WaitGroup
+	defer announcing.Wait()
+	announcing.Go(func() { c.g.AnnounceLastWrite(ctx) })
+
 	if len(disks) == 0 { // a full node may commit a point that it cannot read
 		return fmt.Sprint(end), c.awaitIngest(ctx, point)
 	}
 
+	have, err := c.g.AwaitAllDisks(ctx, point, c.report)
+	if err != nil {
+		return "", err
+	}
+	if err := c.matchDestinations(disks, have); err != nil {
+		return "", err
+	}
+
 	for _, v := range c.g.Path.Volumes() {
-		have, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report)
-		if err != nil {
-			return "", err
-		}
 		if err := allShow(have, disks, v.Name(), point); err != nil {
 			return "", err
 		}
@@ -368,9 +387,18 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 // Verify checks the destination, and then, as close to the fence as possible, that a protected
 // machine has not written since its last round.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
-	if err := c.verifyDestination(ctx, point); err != nil || c.g.Protector() == nil {
+	var disksErr error
+	var listing sync.WaitGroup
+	if c.to == nil {
+		listing.Go(func() { disksErr = c.g.CheckDisksWhole(ctx) })
+	}
+
+	err := c.verifyDestination(ctx, point)
+	listing.Wait()
+	if err := cmp.Or(err, disksErr); err != nil || c.g.Protector() == nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 	return c.g.Protector().CheckStopped(ctx)
@@ -402,8 +430,10 @@ func (c *cutover) verifyDestination(ctx context.Context, point string) error {
 	if err := c.checkWhole(ctx, p); err != nil {
 		return err
 	}
+
+	c.verified = p
 	if c.to == nil {
-		return c.g.CheckDisksWhole(ctx)
+		return nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
@@ -473,9 +503,13 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	return err
 }
 
-// pointOf asks the cluster for the cutover's point, because the gateway's own ledger may be older
-// after a crash.
+// pointOf returns the cutover's point. If an earlier attempt has verified it, pointOf asks the
+// cluster, because the gateway's own ledger may be older after a crash.
 func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
+	if c.verified != nil {
+		return rpc.ToPoint(c.verified.GetPoint())
+	}
+
 	id := c.g.Path.ID()
 	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
 	if err != nil {
@@ -487,6 +521,10 @@ func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error
 // Promote detaches the disks, so that each stays at its current point. If another program has just
 // written to one, nothing is detached until an operator resolves the conflict.
 func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
+	if len(disks) == 0 {
+		return nil
+	}
+
 	have, err := c.g.Disks.List(ctx)
 	if err != nil {
 		return err
@@ -498,13 +536,18 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 		}
 	}
 
-	for _, d := range disks {
-		if err := cluster.PromoteDisk(ctx, c.g.Cluster, d); err != nil {
-			return fmt.Errorf("disk %s: %w", d.Place, err)
-		}
+	errs := make([]error, len(disks))
+	var detaching sync.WaitGroup
+	for i, d := range disks {
+		detaching.Go(func() {
+			if err := cluster.PromoteDisk(ctx, c.g.Cluster, d); err != nil {
+				errs[i] = fmt.Errorf("disk %s: %w", d.Place, err)
+			}
+		})
 	}
 
-	return nil
+	detaching.Wait()
+	return cmp.Or(errs...)
 }
 
 func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {

@@ -64,15 +64,14 @@ func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) er
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 
-	id := c.g.Path.ID()
-	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
+	p, err := c.pointOf(ctx, point)
 	if err != nil {
 		return err
 	}
 
 	served, err := Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{
 		Node:   to.Node,
-		Point:  p.GetPoint(),
+		Point:  rpc.FromPoint(p),
 		Name:   to.Name,
 		Places: to.Places,
 	})

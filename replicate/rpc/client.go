@@ -112,6 +112,7 @@ func (c *Client) Addresses() []string {
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	delay := retryDelayMin
 	account := accountOf(ctx)
+	roundTrips := account.RoundTrips()
 	for {
 		began := time.Now()
 		var trailer metadata.MD
@@ -121,7 +122,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 
 		if !retryable(err) {
 			if account != nil {
-				account.Add(ServerTimingOf(trailer))
+				account.noteReply(ServerTimingOf(trailer), roundTrips)
 			}
 			return err
 		}

@@ -51,10 +51,32 @@ func ServerTimingOf(trailer metadata.MD) ServerTiming {
 	return ServerTiming{time.Duration(disk), time.Duration(quorum)}
 }
 
-// Account sums the ServerTiming of several calls. It is safe for concurrent use.
+// Account sums the ServerTiming of several calls, and counts their round trips. It is safe for
+// concurrent use.
 type Account struct {
-	mu    sync.Mutex
-	spent ServerTiming
+	mu         sync.Mutex
+	spent      ServerTiming
+	roundTrips int
+}
+
+// RoundTrips returns the length of the longest chain of calls in which each began after the previous
+// one had been answered. Concurrent calls therefore count once.
+func (a *Account) RoundTrips() int {
+	if a == nil {
+		return 0
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.roundTrips
+}
+
+// noteReply records the reply to a call that began after the given number of round trips.
+func (a *Account) noteReply(s ServerTiming, roundTrips int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.spent.Add(s)
+	a.roundTrips = max(a.roundTrips, roundTrips+1)
 }
 
 // Add adds s to the total.

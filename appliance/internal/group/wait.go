@@ -123,6 +123,17 @@ func (g *Group) CheckCommitting() error {
 // AwaitDisks waits until every standby disk of a volume has reached point or a later one, and
 // returns the disks. It fails if a disk needs an operator.
 func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
+	return g.awaitDisks(ctx, point, func(ctx context.Context) ([]api.Disk, error) { return g.DisksOf(ctx, volume) }, report)
+}
+
+// AwaitAllDisks is like AwaitDisks for all volumes, and needs no more round trips than that.
+func (g *Group) AwaitAllDisks(ctx context.Context, point ident.Point, report func(api.Progress)) ([]api.Disk, error) {
+	return g.awaitDisks(ctx, point, g.Disks.List, report)
+}
+
+// awaitDisks waits for the disks that list requests from the cluster.
+func (g *Group) awaitDisks(ctx context.Context, point ident.Point, list func(context.Context) ([]api.Disk, error),
+	report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk has been unreachable; zero if none is
 	var said lastRefusal
 	var written stall.Position
@@ -130,7 +141,7 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 	for {
 		point = g.PointOrResent(point)
 		all := g.confirm(ctx, point, true) == nil
-		disks, listErr := g.DisksOf(ctx, volume)
+		disks, listErr := list(ctx)
 		switch {
 		case listErr == nil && all:
 			return disks, nil
