@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/migration/migrate"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -28,8 +29,9 @@ type Cluster interface {
 type Groups interface {
 	// Up returns an error if this node is still starting, or was removed from the cluster.
 	Up() error
-	// Status returns the state of the groups as this node knows it, which may be behind the leader.
-	Status(ctx context.Context) (*rpc.StatusReply, error)
+	// Status returns the state of one group, or of all if only is nil, as this node knows it. That may
+	// be behind the leader.
+	Status(ctx context.Context, only []byte) (*rpc.StatusReply, error)
 	// Cached returns the recent state of the groups and the standby disks without a call, or
 	// nothing.
 	Cached() ([]*rpc.GroupStatus, []api.Disk)
@@ -59,7 +61,8 @@ type Points interface {
 
 // StandbyDisks manages the standby disks of all nodes.
 type StandbyDisks interface {
-	Disks(ctx context.Context) ([]api.Disk, error)
+	// Disks returns the disks of one group, or of all if only is nil.
+	Disks(ctx context.Context, only []byte) ([]api.Disk, error)
 	// AddDisk returns when the disk's node has opened it.
 	AddDisk(ctx context.Context, group ident.GroupID, d *rpc.Disk) error
 	// CompareDisk returns api.ErrDiffers if another program has written to the disk.
@@ -73,17 +76,23 @@ type StandbyDisks interface {
 }
 
 // ClusterOf returns the Cluster that c is connected to.
-func ClusterOf(c *cluster.Client) Cluster { return clusterAdapter{c} }
+func ClusterOf(c *cluster.Client) Cluster {
+	online := func(gateway string) bool { return c.LocalNode.KnownContact(gateway).State == contact.Online }
+	return clusterAdapter{client: c, orderSender: newOrderSender(&c.Records, online)}
+}
 
-type clusterAdapter struct{ client *cluster.Client }
+type clusterAdapter struct {
+	client *cluster.Client
+	*orderSender
+}
 
 func (c clusterAdapter) Up() error {
 	_, err := c.client.Up()
 	return err
 }
 
-func (c clusterAdapter) Status(ctx context.Context) (*rpc.StatusReply, error) {
-	st, err := c.client.Calls.Status(ctx, &rpc.StatusRequest{})
+func (c clusterAdapter) Status(ctx context.Context, only []byte) (*rpc.StatusReply, error) {
+	st, err := c.client.Calls.Status(ctx, &rpc.StatusRequest{Only: only})
 	return st, apierr.FromCluster(err)
 }
 
@@ -117,8 +126,8 @@ func (c clusterAdapter) ExactPoint(ctx context.Context, group ident.GroupID, p a
 	return cluster.FindExactPoint(ctx, c.client.Calls, group, fmt.Sprint(p.End), p.Digest)
 }
 
-func (c clusterAdapter) Disks(ctx context.Context) ([]api.Disk, error) {
-	return c.client.Disks(ctx, nil)
+func (c clusterAdapter) Disks(ctx context.Context, only []byte) ([]api.Disk, error) {
+	return c.client.Disks(ctx, only)
 }
 
 func (c clusterAdapter) AddDisk(ctx context.Context, group ident.GroupID, d *rpc.Disk) error {

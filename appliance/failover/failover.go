@@ -82,8 +82,10 @@ type failover struct {
 	partial []string // with serve: the volumes that are in their first sync, and are missing in group
 }
 
+// refresh reads only the failover's own group, so that its cost does not grow with the batch. Checks
+// that concern other groups must precede the first refresh.
 func (f *failover) refresh(ctx context.Context) error {
-	site, err := readSite(ctx, f.proc, f.cluster, f.site.clones)
+	site, err := readSiteOf(ctx, f.proc, f.cluster, f.site.clones, f.id.UUID[:])
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ type fakeSite struct {
 	lostAtPoints, lostInFill api.VolumeRanges
 	tooOld                   bool // the cluster keeps no records of machines
 	noNBD                    bool
+	listings                 int                     // counts the groups and disks in all replies
 	changes                  []string                // the calls that have changed something, such as "fence shop"
 	before                   map[string]func() error // by call; runs once, with mu held, and its error fails the call
 }
@@ -221,10 +222,12 @@ func (s *fakeSite) must(err error) {
 
 func (s *fakeSite) Up() error { return s.down }
 
-func (s *fakeSite) Status(context.Context) (*rpc.StatusReply, error) {
+func (s *fakeSite) Status(_ context.Context, only []byte) (*rpc.StatusReply, error) {
 	defer s.lock()()
 	err := s.enter("status")
-	return proto.CloneOf(&rpc.StatusReply{Leader: s.leader, Groups: s.groups}), err
+	groups := slices.DeleteFunc(slices.Clone(s.groups), func(g *rpc.GroupStatus) bool { return only != nil && !bytes.Equal(g.Group, only) })
+	s.listings += len(groups)
+	return proto.CloneOf(&rpc.StatusReply{Leader: s.leader, Groups: groups}), err
 }
 
 func (s *fakeSite) groupOf(id []byte) *rpc.GroupStatus {
@@ -277,9 +280,11 @@ func (s *fakeSite) ExactPoint(_ context.Context, group ident.GroupID, want api.P
 	return s.newest(group, func(p *rpc.PointInfo) bool { return describePoint(p).Digest == want.Digest })
 }
 
-func (s *fakeSite) Disks(context.Context) ([]api.Disk, error) {
+func (s *fakeSite) Disks(_ context.Context, only []byte) ([]api.Disk, error) {
 	defer s.lock()()
-	return slices.Clone(s.disks), nil
+	disks := slices.DeleteFunc(slices.Clone(s.disks), func(d api.Disk) bool { return only != nil && d.GroupID != describe.UUID(only) })
+	s.listings += len(disks)
+	return disks, nil
 }
 
 func (s *fakeSite) AddDisk(_ context.Context, _ ident.GroupID, d *rpc.Disk) error {

@@ -33,7 +33,13 @@ type standbySite struct {
 	again      bool               // the failover is of a machine that is protected at this node's site, and to another point than its last one
 }
 
+// readSite reads all groups and all disks. A batch does that a fixed number of times.
 func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) (standbySite, error) {
+	return readSiteOf(ctx, s, c, clones, nil)
+}
+
+// readSiteOf returns the site with only one group and its disks, or with all if only is nil.
+func readSiteOf(ctx context.Context, s *daemon.Process, c Cluster, clones Clones, only []byte) (standbySite, error) {
 	site := standbySite{node: s.CertName, data: s.Config.Data, now: s.Clock.Now(), clones: clones}
 	if s.Role != api.RoleProvider {
 		return site, api.Advise(fmt.Errorf("%w: a failover runs on a provider node, for a gateway that is gone", api.ErrUnsupported),
@@ -45,18 +51,18 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 
 	err := c.Up()
 	if err == nil {
-		err = awaitLeader(ctx, c)
+		err = awaitLeader(ctx, c, only)
 	}
 	if err != nil {
 		return site, err
 	}
 
-	site.disks, err = c.Disks(ctx)
+	site.disks, err = c.Disks(ctx, only)
 	if err != nil {
 		return site, err
 	}
 
-	st, err := c.Status(ctx)
+	st, err := c.Status(ctx, only)
 	site.all = st.GetGroups()
 	site.gateways = describe.StandbyGateways(st, site.node)
 
@@ -75,11 +81,11 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 
 // awaitLeader waits for an election to finish. Without a leader a node answers from its own state,
 // which is empty just after its start.
-func awaitLeader(ctx context.Context, c Groups) error {
+func awaitLeader(ctx context.Context, c Groups, only []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
 	for {
-		if st, err := c.Status(ctx); err == nil && st.GetLeader() != "" {
+		if st, err := c.Status(ctx, only); err == nil && st.GetLeader() != "" {
 			return nil
 		}
 		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -39,6 +40,7 @@ type serving struct {
 	*failover
 	coordinator *Coordinator
 	request     batchRequest
+	silent      *sync.Map // shared by the batch: its keys are the gateways that have not answered a check
 
 	stage  servingStage
 	disks  []*rpc.MachineDisk // none if the gateway copies the group
@@ -52,8 +54,9 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 	in.Instant = true // every volume needs a disk
 	all := make([]*serving, len(b))
 	errs := make([]error, len(b))
+	var silent sync.Map
 	daemon.InParallel(len(b), func(i int) {
-		all[i] = &serving{failover: b[i], coordinator: s, request: in}
+		all[i] = &serving{failover: b[i], coordinator: s, request: in, silent: &silent}
 		errs[i] = all[i].check(ctx)
 		all[i].warnOfPartial()
 		all[i].warnOfWrites()
@@ -72,7 +75,7 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 	}
 
 	if err := s.checkAndExecute(ctx, pending, in.FailoverGroupsRequest); err != nil {
-		if errors.Is(err, api.ErrConflict) && servedMeanwhile(ctx, all) {
+		if errors.Is(err, api.ErrConflict) && s.servedMeanwhile(ctx, all) {
 			return s.serve(ctx, b, in)
 		}
 		return nil, err
@@ -100,12 +103,17 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 
 // servedMeanwhile reads the groups again, and reports whether a gateway has just carried out the
 // order of an interrupted attempt, while the others are still fenced.
-func servedMeanwhile(ctx context.Context, all []*serving) (served bool) {
+func (s *Coordinator) servedMeanwhile(ctx context.Context, all []*serving) (served bool) {
+	site, err := readSite(ctx, s.proc, s.cluster, s.clones)
+	if err != nil {
+		return false
+	}
+
 	for _, v := range all {
 		if v.stage != stageFailover {
 			continue
 		}
-		if v.refresh(ctx) != nil || !v.staysServed() && !describe.FailedOver(v.group) {
+		if v.load(site) != nil || !v.staysServed() && !describe.FailedOver(v.group) {
 			return false
 		}
 		served = served || v.staysServed()

@@ -244,8 +244,15 @@ func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder
 		return offer, api.Advise(errors.New("it is stopped or unreachable"), "start it")
 	}
 
+	if _, silent := v.silent.Load(gateway); silent { // the batch waits for it only once
+		return offer, errNoReply
+	}
+
 	v.report(api.Progress{What: "asking gateway " + gateway})
 	reply, err := v.cluster.Ask(ctx, gateway, in)
+	if errors.Is(err, errNoReply) {
+		v.silent.Store(gateway, true)
+	}
 	if err != nil {
 		return offer, err
 	}

@@ -2,6 +2,7 @@ package serving
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,6 +29,10 @@ import (
 // replyDelay is how long a reply waits for the group to open and commit, which saves the node
 // further orders.
 const replyDelay = 2 * time.Second
+
+// repliesBytes is the size from which replies are stored separately, because the size of a record is
+// limited.
+const repliesBytes = 16 << 10
 
 // Agent answers the orders for one gateway.
 type Agent struct {
@@ -62,51 +67,97 @@ func (a *Agent) refreshModes(context.Context) {
 
 func (a *Agent) poll(ctx context.Context) {
 	st, _, _ := a.Cluster.Latest()
-	var orders []*rpc.ServeOrder
-	for _, h := range st.GetHosts() {
-		if h.GetRole() == rights.Gateway && h.GetName() == a.Proc.CertName {
-			orders = slices.DeleteFunc(slices.Clone(h.GetOrders()), func(o *rpc.ServeOrder) bool { return len(o.GetReply()) > 0 })
-		}
-	}
-
-	if len(orders) == 0 {
+	hasOrders := slices.ContainsFunc(st.GetHosts(), func(h *rpc.HostRecord) bool {
+		return h.GetRole() == rights.Gateway && h.GetName() == a.Proc.CertName && len(h.GetOrders()) > 0
+	})
+	if !hasOrders {
 		return
 	}
 
-	daemon.InParallel(len(orders), func(i int) {
-		if err := a.answer(ctx, orders[i]); err != nil && ctx.Err() == nil {
-			a.Proc.Log.Warn("cannot answer a node's order to serve a group; retrying", "err", err)
+	if err := a.answerOrders(ctx); err != nil && ctx.Err() == nil {
+		a.Proc.Log.Warn("cannot answer a node's order to serve a group; retrying", "err", err)
+	}
+}
+
+// answer is the outcome of one order. After an error there is no reply, and the order is executed
+// again later.
+type answer struct {
+	order []byte // its ID
+	reply []byte
+	err   error
+}
+
+// answerOrders executes the open orders concurrently. One goroutine stores the replies, so that they
+// do not compete for the record, and no reply waits for a slower order.
+func (a *Agent) answerOrders(ctx context.Context) error {
+	// The cached status may still show orders that have been answered.
+	host, err := a.changeOwnRecord(ctx, func(*rpc.HostRecord) {})
+	if err != nil {
+		return err
+	}
+
+	orders := slices.DeleteFunc(host.GetOrders(), func(o *rpc.ServeOrder) bool { return len(o.GetReply()) > 0 })
+	answers := make(chan answer, len(orders))
+	go func() {
+		defer close(answers)
+		daemon.InParallel(len(orders), func(i int) {
+			reply, err := a.replyTo(ctx, orders[i].GetRequest())
+			answers <- answer{order: orders[i].GetId(), reply: reply, err: err}
+		})
+	}()
+
+	var failure error
+	for first := range answers {
+		ready, size := []answer{first}, len(first.reply)
+		for len(answers) > 0 && size < repliesBytes {
+			next := <-answers
+			ready, size = append(ready, next), size+len(next.reply)
+		}
+
+		err := a.store(ctx, ready)
+		failure = cmp.Or(failure, err)
+	}
+
+	return failure
+}
+
+// store adds replies to their orders in one change of the record. It also returns the error of an
+// order that has no reply.
+func (a *Agent) store(ctx context.Context, answers []answer) error {
+	_, err := a.changeOwnRecord(ctx, func(h *rpc.HostRecord) {
+		for _, o := range h.Orders {
+			i := slices.IndexFunc(answers, func(x answer) bool { return bytes.Equal(x.order, o.Id) })
+			if i >= 0 && len(o.Reply) == 0 {
+				o.Reply = answers[i].reply
+			}
 		}
 	})
 
-	_, _ = a.Cluster.Refresh(ctx) // at worst, an order is executed again
+	for _, x := range answers {
+		err = cmp.Or(err, x.err)
+	}
+	return err
 }
 
-func (a *Agent) answer(ctx context.Context, order *rpc.ServeOrder) error {
-	reply, err := a.execute(ctx, order.GetRequest())
+func (a *Agent) changeOwnRecord(ctx context.Context, change func(*rpc.HostRecord)) (*rpc.HostRecord, error) {
+	return a.Cluster.ChangeHost(ctx, rights.Gateway, a.Proc.CertName, func(h *rpc.HostRecord) error {
+		change(h)
+		return nil
+	})
+}
+
+// replyTo executes a request. Its failure is part of the reply, unless it is temporary.
+func (a *Agent) replyTo(ctx context.Context, request []byte) ([]byte, error) {
+	reply, err := a.execute(ctx, request)
 	if errors.Is(err, api.ErrUnavailable) {
-		return err
+		return nil, err
 	}
 
 	if err != nil {
 		p := api.ProblemOf(err)
 		reply = serveorder.Reply{Error: p.Cause(), Advice: p.Action}
 	}
-
-	text, err := json.Marshal(reply)
-	if err != nil {
-		return err
-	}
-
-	_, err = a.Cluster.ChangeHost(ctx, rights.Gateway, a.Proc.CertName, func(h *rpc.HostRecord) error {
-		for _, o := range h.Orders {
-			if bytes.Equal(o.Id, order.GetId()) && len(o.Reply) == 0 {
-				o.Reply = text
-			}
-		}
-		return nil
-	})
-	return err
+	return json.Marshal(reply)
 }
 
 func (a *Agent) execute(ctx context.Context, request []byte) (serveorder.Reply, error) {
@@ -192,7 +243,7 @@ func (a *Agent) pathsOf(in serveorder.Request) (map[string]string, error) {
 // serve returns an empty reply while the gateway's view is behind that of the node, which then asks
 // again.
 func (a *Agent) serve(ctx context.Context, in serveorder.Request) (reply serveorder.Reply, _ error) {
-	st, err := a.Cluster.Refresh(ctx)
+	st, err := a.Cluster.RefreshGroup(ctx, in.Group)
 	seen := cluster.GroupByID(st, in.Group.String())
 	if live := seen.GetMachine().GetLive(); err != nil || live.GetGateway() != a.Proc.CertName || live.GetSince() != in.Since {
 		return reply, err
