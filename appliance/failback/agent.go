@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// The intervals between two exchanges. A result is sent at once.
+// The intervals between two exchanges. A result is sent sooner.
 const (
 	pollIdle     = 5 * time.Second
 	pollActive   = time.Second
@@ -20,6 +20,11 @@ const (
 
 	progressInterval = 10 * time.Second // each report of progress is a change in Raft
 )
+
+// An exchange reads, stores and returns the state of all machines of a failback. Exchanges are
+// therefore at least this far apart for each machine, so that a large failback needs no more of them
+// than a small one, and its cost for each machine stays the same.
+const spacingPerMachine = 4 * time.Millisecond
 
 // parallelReads limits the tasks of a daemon that read whole disks at a time.
 const parallelReads = 4
@@ -79,7 +84,7 @@ func NewAgent(exchange Exchanger, execute Executor) *Agent {
 func (a *Agent) Runs() (_ []api.FailbackRun, current bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive
+	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive+a.spacingLocked()
 }
 
 // Find returns the newest matching failback as of the latest exchange, or the zero value if that
@@ -160,12 +165,58 @@ func (a *Agent) Run(ctx context.Context) {
 		}
 		<-a.sending
 
+		a.pause(ctx)
+	}
+}
+
+// pause waits until the next exchange is due.
+func (a *Agent) pause(ctx context.Context) {
+	a.mu.Lock()
+	spacing := a.spacingLocked()
+	a.mu.Unlock()
+
+	earliest := time.Now().Add(spacing)
+	due := time.NewTimer(max(a.interval(), spacing))
+	defer due.Stop()
+
+	for {
 		select {
 		case <-ctx.Done():
+			return
+		case <-due.C:
+			return
 		case <-a.wake:
-		case <-time.After(a.interval()):
+		}
+
+		if a.cannotWait() {
+			return
+		}
+		due.Reset(time.Until(earliest))
+	}
+}
+
+// spacingLocked returns the minimum time between two exchanges.
+func (a *Agent) spacingLocked() (spacing time.Duration) {
+	for _, r := range a.state.Runs {
+		if r.Ended.IsZero() {
+			spacing += time.Duration(len(r.Machines)) * spacingPerMachine
 		}
 	}
+	return spacing
+}
+
+// cannotWait reports whether Retry has asked for an exchange, or there are results that no other task
+// could join.
+func (a *Agent) cannotWait() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	var finished, working bool
+	for _, at := range a.attempts {
+		finished = finished || (at.urgent && at.update.Result != nil)
+		working = working || (at.running && at.order.Task != Follow)
+	}
+	return !a.fetched.After(a.changed) || (finished && !working)
 }
 
 func (a *Agent) interval() time.Duration {

@@ -150,10 +150,15 @@ func (r *Record) describeMachine(m *Machine, now time.Time, o Observer) api.Fail
 		return out
 	}
 
+	dueFor := map[Role]*task{}
+	for _, role := range roles {
+		dueFor[role] = r.due(m, role, now)
+	}
+
 	for _, t := range r.tasks(m) {
 		if m.has(t.name) {
 			out.Finished = append(out.Finished, string(t.name))
-		} else if due := r.due(m, t.role, now); due != nil && due.name == t.name && r.Ended.IsZero() {
+		} else if due := dueFor[t.role]; due != nil && due.name == t.name && r.Ended.IsZero() {
 			a := m.Activity[t.role]
 			if out.Progress.What == "" {
 				out.Progress = api.Progress{What: t.textFor(m), Done: a.Done, Total: a.Total, Unit: "bytes"}
