@@ -189,6 +189,11 @@ func TestDirectFailbackNamesTheLostGateway(t *testing.T) {
 	s.shows(s.gw1, "status", "its failback waits: gateway gw2 is down")
 	s.weir(s.gw1, s.printed(s.weir(s.gw1, "failback ds --status"), "--lost")+" --yes")
 	s.holds(s.uri(s.gw1, "ds"), 2)
+
+	// No node has a record of this failback, but an operator whose command was interrupted needs its result.
+	for _, name := range []string{"ds", "gw1"} {
+		s.has(s.weir(s.gw1, "failback --status", name), "the volumes are served at home")
+	}
 }
 
 // A failback names a home gateway that is lost, and the advised cancellation leaves the volumes at

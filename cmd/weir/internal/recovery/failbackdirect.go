@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
 // A direct failback is one that the home gateway runs by itself, for --lost or for the route
@@ -72,6 +74,40 @@ func (b *vmFailback) direct(c *cobra.Command, d *client.Client, st api.Status, g
 	}
 
 	return b.remote.Print(c, run, func(p *output.Printer) { showFailbackRun(p, run) })
+}
+
+// runAtHome describes the groups of a scope as returned, if they are at home on this gateway. That is
+// all that remains of a direct failback once the gateway has taken the groups.
+func runAtHome(st api.Status, scope api.FailbackScope) (_ api.FailbackRun, found bool) {
+	groups := lookup.GroupsNamed(st, scope.Machine)
+	if len(groups) == 0 && scope.Machine == st.Node {
+		groups = slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.Protection != nil })
+	}
+
+	run := api.FailbackRun{ID: "direct", FailbackScope: scope, Stage: api.StageDone, Ended: st.Now}
+	for _, g := range groups {
+		switch {
+		case g.Deciding == api.ActRestore:
+			run.Stage = api.StageStarting
+			run.Ended = time.Time{}
+		case g.Replication != "on" || g.Elsewhere != nil || g.ServedFor != "" || g.Protection != nil:
+			return run, false
+		}
+		run.Machines = append(run.Machines, api.FailbackMachine{Name: g.Name, GroupID: g.ID, Home: st.Node, Served: true})
+	}
+
+	return run, st.Role == api.RoleGateway && len(groups) > 0
+}
+
+// showAtHome prints the result of runAtHome.
+func showAtHome(p *output.Printer, run api.FailbackRun) {
+	if run.Ended.IsZero() {
+		showFailbackRun(p, run)
+		return
+	}
+
+	p.Line("No failback of %s is in progress; the volumes are served at home, on this gateway.", run.Name())
+	render.Advice(p, "", api.Step("after a failback with --lost, they need standby disks again; to check them, run", "weir status"))
 }
 
 // errDirect refuses to authorize a failback of groups that are already returning.

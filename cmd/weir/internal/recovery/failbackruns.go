@@ -106,8 +106,9 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 		b.in.Machine = lookup.RecordedMachine(c.Context(), d, b.in.Machine)
 	}
 
+	var st api.Status
 	if b.in.Machine != "" && !b.in.Lost && b.in.Reclaim == "" && !b.force {
-		st, _ := d.Status(c.Context()) // the requests below report a failure
+		st, _ = d.Status(c.Context()) // the requests below report a failure
 		groups := b.directGroups(c, d, st)
 		if len(groups) > 0 && (b.status || b.cancel) {
 			return b.direct(c, d, st, groups)
@@ -125,6 +126,9 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 		return b.takeFromLost(c, d)
 	case b.status:
 		run, err = b.latest(c, d)
+		if home, found := runAtHome(st, b.in.FailbackScope); found && errors.Is(err, api.ErrNotFound) {
+			return b.remote.Print(c, home, func(p *output.Printer) { showAtHome(p, home) })
+		}
 	case b.cancel:
 		run, err = client.Do(c.Context(), d, calls.CancelFailback, calls.With[api.FailbackCancel]{Body: api.FailbackCancel{FailbackScope: b.in.FailbackScope, Force: b.force}})
 	default:
