@@ -212,14 +212,19 @@ func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found)
 		return nil, err
 	}
 
-	for _, g := range st.Groups {
-		if g.ID == present.ID || !sameGateway(g, present) {
-			continue
+	others := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.ID == present.ID || !sameGateway(g, present) })
+	points, err := EachGroup(c.Context(), others, func(ctx context.Context, g api.Group) (api.Snapshot, error) {
+		p, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
+		if errors.Is(err, api.ErrNotFound) {
+			return p, nil
 		}
-		p, err := client.Do(c.Context(), d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
-		if err != nil && !errors.Is(err, api.ErrNotFound) {
-			return nil, err
-		}
+		return p, err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, p := range points {
 		if VolumeIn(p, f.Volume) != nil && (newest == nil || p.Time.After(newest.Time)) {
 			newest = &p
 		}

@@ -134,19 +134,20 @@ func onlyGroup(st api.Status, found []api.Group, volume string) (string, error) 
 }
 
 func formerGroups(ctx context.Context, d *client.Client, st api.Status, scope, volume, point string) (found []api.Group, err error) {
-	for _, g := range st.Groups {
-		if !inScope(g, scope) {
-			continue
-		}
-
+	groups := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return !inScope(g, scope) })
+	contains, err := EachGroup(ctx, groups, func(ctx context.Context, g api.Group) (bool, error) {
 		has, err := pointsContain(ctx, d, g.ID, volume, point)
 		if err != nil && len(st.Groups) > 1 {
-			return nil, api.Advise(fmt.Errorf("looking for volume %q in the points of group %s: %w", volume, g.FullName(), err), "name its group: GROUP/%s", volume)
-		} else if err != nil {
-			return nil, err
+			err = api.Advise(fmt.Errorf("looking for volume %q in the points of group %s: %w", volume, g.FullName(), err), "name its group: GROUP/%s", volume)
 		}
+		return has, err
+	})
+	if err != nil {
+		return nil, err
+	}
 
-		if has {
+	for i, g := range groups {
+		if contains[i] {
 			found = append(found, g)
 		}
 	}

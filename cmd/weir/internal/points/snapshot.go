@@ -2,6 +2,7 @@ package points
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -176,25 +177,38 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 		return nil, err
 	}
 
-	var errs []error
-	for _, group := range groups {
-		list, more, err := lookup.PointQuery{
-			Limit:  l.limit,
-			Before: l.before,
-			Budget: lookup.DefaultBudget,
-			Volume: l.volume,
-		}.Fetch(c.Context(), d, group)
-		if err != nil {
-			g, _ := st.Group(group)
-			if len(groups) == 1 || g.CutOff || c.Context().Err() != nil { // no other group would succeed
-				return nil, err
-			}
-			errs = append(errs, fmt.Errorf("group %s: %w", cmp.Or(g.Name, group), err))
-			continue
+	type listing struct {
+		points []api.Snapshot
+		more   bool
+		err    error // concerns only this group
+	}
+
+	query := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget, Volume: l.volume}
+	listings, err := lookup.EachGroup(c.Context(), groups, func(ctx context.Context, group string) (listing, error) {
+		points, more, err := query.Fetch(ctx, d, group)
+		if err == nil {
+			return listing{points: points, more: more}, nil
 		}
 
-		if all = append(all, list...); more {
-			last := list[len(list)-1]
+		g, _ := st.Group(group)
+		if len(groups) == 1 || g.CutOff || ctx.Err() != nil { // no other group would succeed
+			return listing{}, err
+		}
+		return listing{err: fmt.Errorf("group %s: %w", cmp.Or(g.Name, group), err)}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	var errs []error
+	for _, list := range listings {
+		if list.err != nil {
+			errs = append(errs, list.err)
+		}
+
+		all = append(all, list.points...)
+		if list.more {
+			last := list.points[len(list.points)-1]
 			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: continue with --before %d\n", last.Group, last.Number)
 		}
 	}
