@@ -27,6 +27,8 @@ type fixture struct {
 	log   *Log
 	start Start
 	group ident.GroupID
+
+	beforeShrink func() error
 }
 
 const (
@@ -48,6 +50,7 @@ func (f *fixture) options() Options {
 		SpaceWait:    200 * time.Millisecond,
 		Retry:        10 * time.Millisecond,
 		Logger:       slog.New(slog.DiscardHandler),
+		BeforeShrink: f.beforeShrink,
 	}
 }
 
@@ -292,6 +295,7 @@ func TestHoleEndsLog(t *testing.T) {
 // reused.
 func TestCutOffRecordStaysAway(t *testing.T) {
 	f := newFixture(t)
+	f.beforeShrink = func() error { return errors.New("the records after the cut stay in the file") }
 	f.mustAppend(1, 5000)
 	f.sync()
 	lost := f.mustAppend(2, 3000)

@@ -8,6 +8,8 @@ import (
 // maintain is the log's only background goroutine. It prepares and removes files, and shrinks the
 // log when it becomes idle. After that no timer runs until maintain is woken again.
 func (l *Log) maintain() {
+	l.shrinkCut()
+
 	var retry, idle <-chan time.Time
 	limit, spare := l.share.Limit(), false
 	for {
@@ -79,19 +81,55 @@ func (l *Log) shrink() bool {
 
 	l.countLocked()
 	l.mu.Unlock()
-	files = slices.DeleteFunc(files, func(t shrunkFile) bool { return t.gain == 0 })
-	if len(files) == 0 || l.Err() != nil || l.opt.BeforeShrink != nil && l.opt.BeforeShrink() != nil {
-		return true
+
+	if slices.ContainsFunc(files, func(t shrunkFile) bool { return t.gain > 0 }) && l.prepareShrink() {
+		l.release(files)
+	}
+	return true
+}
+
+// shrinkCut releases the unused space of the segments that a recovery has ended. A reopened log
+// continues in another file, so each start would otherwise take more disk space without any write.
+func (l *Log) shrinkCut() {
+	l.mu.Lock()
+	start := l.mu.start // prepareShrink does not cover a later one
+	l.mu.Unlock()
+
+	isCut := func(s *segment) bool { return s.cut > 0 }
+	if !slices.ContainsFunc(*l.live.Load(), isCut) || !l.prepareShrink() {
+		return
 	}
 
+	l.mu.Lock()
+	var files []shrunkFile
+	for _, s := range *l.live.Load() {
+		if isCut(s) {
+			files = append(files, s.shrink(s.before(start), align(s.cut, PageBytes), 0))
+		}
+	}
+	l.countLocked()
+	l.mu.Unlock()
+
+	l.release(files)
+}
+
+// prepareShrink ensures that no recovery needs the space before the log's start or after a cut. It
+// reports whether it has succeeded.
+func (l *Log) prepareShrink() bool {
+	return l.Err() == nil && (l.opt.BeforeShrink == nil || l.opt.BeforeShrink() == nil)
+}
+
+// release gives the files their new shapes on the disk.
+func (l *Log) release(files []shrunkFile) {
 	for _, t := range files {
+		if t.gain == 0 {
+			continue
+		}
 		if err := t.apply(); err != nil { // a failure damages no record
-			l.opt.Logger.Warn("cannot free the unused disk space of an idle write log", "file", t.name, "err", err)
+			l.opt.Logger.Warn("cannot free the unused disk space of a write log", "file", t.name, "err", err)
 		}
 		l.share.Add(-t.gain)
 	}
-
-	return true
 }
 
 // shrunkFile describes the intended shape of a file after shrinking.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The faster writers fill segments, the more are prepared ahead. New files are zeroed only for slow
@@ -194,4 +195,35 @@ func TestNoFilesIsNoFailure(t *testing.T) {
 	}
 
 	f.sync()
+}
+
+// A restart takes no disk space beyond the pages of the records that were written.
+func TestRestartTakesNoSpace(t *testing.T) {
+	f := newFixture(t)
+	segmentsSize := func() (total int64) {
+		testenv.Until(t, "a segment is ready", func() bool { return f.log.supply.has(0) })
+		for i := range 2 * testSegments {
+			if file, err := f.fs.Open(segmentName(f.options().Dir, i)); err == nil {
+				size, _ := file.Size()
+				total += size
+				file.Close()
+			}
+		}
+		return total
+	}
+
+	f.mustAppend(1, 100)
+	f.sync()
+	before := segmentsSize()
+	for restarts := 1; restarts <= 3; restarts++ {
+		if list := f.mustRecover(f.fs.AfterPowerLoss()); len(list) != restarts {
+			t.Fatalf("restart %d finds %d records", restarts, len(list))
+		}
+
+		f.mustAppend(1, 100)
+		f.sync()
+		if got, most := segmentsSize(), before+int64(restarts)*2*PageBytes; got > most {
+			t.Fatalf("after %d restarts the segments have %d bytes, want at most %d", restarts, got, most)
+		}
+	}
 }
