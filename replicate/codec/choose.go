@@ -110,6 +110,10 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	}
 
 	j.leaveStream(w)
+	if j.restoring {
+		return j.restoreWindow(w), nil
+	}
+
 	if pass == passData {
 		joinRuns(j.blocks)
 	}

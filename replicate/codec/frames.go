@@ -74,6 +74,7 @@ func (j *job) closeFrame() error {
 	j.dedup.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the last column of a frame
 	j.frame.startFrame()
 	j.touched, j.before = 0, j.results.total
+	j.verifiedResults = j.matcher.resultsDigest
 	return nil
 }
 

@@ -80,8 +80,11 @@ type job struct {
 	largest share // largest share of the last frame, which is charged for the pack header
 
 	comparing bool             // the job only compares the content with the packs of an earlier attempt
+	restoring bool             // the job is in restoreResults
 	verified  leaf.State       // the change to the state hashes by the closed frames, if the epoch is resumable
 	packEnds  map[int]*PackEnd // of the wire packs before the last one, by index into packs
+
+	verifiedResults resultsDigest // of the closed frames
 
 	endTurn   func() // releases the CPU; nil if the job holds none
 	turnBytes int64  // bytes processed since the job last got the CPU
@@ -236,6 +239,10 @@ func (j *job) run(ctx context.Context) error {
 
 	j.begin()
 	defer j.release()
+
+	if err := j.restoreResults(ctx); err != nil {
+		return err
+	}
 
 	for _, s := range stretches {
 		j.startBulk(s)

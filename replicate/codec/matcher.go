@@ -59,6 +59,8 @@ type matcher struct {
 	gaps    gapCounter
 	last    lastChunk
 
+	resultsDigest resultsDigest // of the blocks that the job has added to results
+
 	readBudget  readBudget
 	tried       int // locations that the last lookup has read
 	reads       int // locations that lookups have read since the caller last reset this count
@@ -85,6 +87,7 @@ func newMatcher(stream *results) *matcher {
 func (m *matcher) start(x *index, volumes sources) {
 	m.index, m.recent, m.volumes = x, nil, volumes
 	m.repeats.reset()
+	m.resultsDigest = 0
 	m.last, m.gaps.threshold, m.readBudget = lastChunk{}, 0, readBudget{}
 	for _, c := range m.recents {
 		c.setOrigin(origin{}, nil, 0)
@@ -213,6 +216,7 @@ func (m *matcher) begin(w *window, a int, stream int64) {
 func (m *matcher) end(w *window, a, b int) {
 	m.last = lastChunk{w.volume, w.off + int64(b), max(m.anchors.unmatched, m.fine.unmatched)}
 	for k := a / blockSize; k*blockSize < b; k++ {
+		m.resultsDigest = m.resultsDigest.with(w.blocks[k].after)
 		if l := w.blocks[k].after; l != 0 {
 			m.repeats.add(l, m.stream+int64(k*blockSize))
 		}

@@ -28,6 +28,10 @@ type piece struct {
 	bytes    int64 // size of its leaf blocks, excluding zero extents
 	zeroes   int64
 	large    int64 // the part of bytes that the write path tagged as bulk data
+
+	// If an earlier attempt has sent the start of the piece, that part lies between sentFrom and from.
+	sentFrom    position
+	sentResults resultsDigest // 0: that part is not a source of copies
 }
 
 // bulk reports whether most of p came in large writes.

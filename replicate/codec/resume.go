@@ -3,9 +3,12 @@ package codec
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
@@ -70,6 +73,21 @@ type PackEnd struct {
 	Volume int        `json:"volume"` // index into Layout.Volumes
 	Off    int64      `json:"offset"`
 	State  leaf.State `json:"state"` // the sum of their changes to the state hashes of all volumes
+
+	// Results describes the blocks that those packs have added to the results stream since the start
+	// of the piece. It is 0 at the end of a piece.
+	Results resultsDigest `json:"results,omitempty"`
+}
+
+// resultsDigest is a hash of a sequence of leaf blocks. It is 0 for the empty sequence.
+type resultsDigest uint64
+
+// with returns the digest of the sequence with one more block.
+func (d resultsDigest) with(block leaf.Leaf) resultsDigest {
+	var b [16]byte
+	binary.LittleEndian.PutUint64(b[:], uint64(d))
+	binary.LittleEndian.PutUint64(b[8:], uint64(block))
+	return resultsDigest(xxh3.Hash(b[:]))
 }
 
 func packEndAt(at position, state leaf.State) *PackEnd {
@@ -196,7 +214,7 @@ func (c *collector) resume(ctx context.Context) error {
 		if c.pieces, err = cut(c.changes, c.enc.pieceSize); err != nil {
 			return err
 		}
-		c.skipTo(marks[len(marks)-1].End.position())
+		c.skipTo(marks[len(marks)-1].End)
 	}
 
 	c.enc.resumeLog.Begin(c.layout(), marks)
@@ -249,14 +267,67 @@ func (ep *epoch) contains(at position) bool {
 	return at == ep.pieces[len(ep.pieces)-1].to || (inVolume && (at.pass == passMeta || at.pass == passData))
 }
 
-// skipTo counts the pieces before a position as done, and lets the next one begin there.
-func (c *collector) skipTo(at position) {
+// skipTo counts the pieces before end as done, and lets the next one begin there.
+func (c *collector) skipTo(end *PackEnd) {
+	at := end.position()
 	for c.done < len(c.pieces) && !at.before(c.pieces[c.done].to) {
 		c.done++
 	}
 	if c.done < len(c.pieces) {
-		c.pieces[c.done].from = at
+		next := &c.pieces[c.done]
+		next.sentFrom = next.from
+		next.sentResults = end.Results
+		next.from = at
 	}
+}
+
+// restoreResults fills the results stream with the part of the piece that an earlier attempt has
+// sent, so that the rest can copy from it.
+//
+// The verification reads the same stream, so it would not notice if the provider's stream ended
+// differently. The blocks are therefore used only if they have the digest of the earlier attempt.
+func (j *job) restoreResults(ctx context.Context) error {
+	if j.piece.sentResults == 0 {
+		return nil
+	}
+
+	j.restoring = true
+	j.bulk.on = false
+	sent := piece{from: j.piece.sentFrom, to: j.piece.from}
+	for _, s := range sent.stretches(j.changes) {
+		if err := j.volume(ctx, s); err != nil {
+			return err
+		}
+	}
+	j.restoring = false
+
+	// keepMatching has counted the holes of that part already.
+	clear(j.summary.Volumes)
+	clear(j.notices)
+	j.seen, j.doneBytes = 0, 0
+
+	j.matcher.last = lastChunk{}
+	if j.matcher.resultsDigest != j.piece.sentResults {
+		j.results.reset()
+		j.matcher.repeats.reset()
+		j.matcher.resultsDigest = 0
+	}
+
+	j.before = j.results.total
+	j.verify.results.total = j.results.total
+	return nil
+}
+
+// restoreWindow adds the data blocks of w to the results stream, and returns the bytes of w.
+func (j *job) restoreWindow(w *window) int {
+	w.blocks = j.blocks
+	for k := range w.blocks {
+		if b := &w.blocks[k]; !b.unchanged && !b.zero() {
+			j.matcher.stream = j.results.total - int64(k*blockSize)
+			j.matcher.end(w, k*blockSize, (k+1)*blockSize)
+		}
+	}
+	return len(w.new)
 }
 
 // compare is like run, but only counts and indexes the changes of the piece.
@@ -322,7 +393,9 @@ func (j *job) verifiedEnd() *PackEnd {
 		return nil
 	}
 	at := position{pass: decoded.pass, change: j.byID[decoded.table[decoded.volume]], off: blockCeil(decoded.end)}
-	return packEndAt(at, j.verified)
+	end := packEndAt(at, j.verified)
+	end.Results = j.verifiedResults
+	return end
 }
 
 func (j *job) hasBulkPacks() bool {
@@ -345,6 +418,7 @@ func (c *collector) endsOfPacks(j *job) []*PackEnd {
 	for i, end := range j.packEnds {
 		if end != nil {
 			ends[i] = packEndAt(end.position(), c.state.Plus(end.State))
+			ends[i].Results = end.Results
 		}
 	}
 	return ends

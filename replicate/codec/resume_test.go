@@ -176,3 +176,37 @@ func TestPacksOfOtherContentAreNotKept(t *testing.T) {
 		}
 	}
 }
+
+// The rest of a piece copies from the part that earlier attempts have sent, but only if that part
+// has the recorded digest.
+func TestResumedPieceCopiesFromItsStart(t *testing.T) {
+	const half = 3 << 20
+	content := randomBytes(t, half)
+	clear(content[1<<20:][:128<<10])
+	changes := largeWrite(nil, slices.Concat(content, content), 0)
+	packBytes := func(l *memoryLog) (n uint32) {
+		for _, mark := range l.marks {
+			n += mark.Pack.Size
+		}
+		return n
+	}
+
+	log := &memoryLog{packs: map[pack.ID][]byte{}}
+	log.attempt(t, changes, Effort{}, pieceSize)
+	uninterrupted := packBytes(log)
+
+	for stored := 1; stored <= 3; stored++ {
+		log.marks = log.marks[:stored]
+		log.attempt(t, changes, Effort{}, pieceSize)
+		if got := packBytes(log); got > uninterrupted+uninterrupted/50 {
+			t.Errorf("resumed after %d packs, the epoch has %d bytes instead of %d", stored, got, uninterrupted)
+		}
+	}
+
+	log.marks = log.marks[:3]
+	log.marks[2].End.Results++
+	log.attempt(t, changes, Effort{}, pieceSize)
+	if got := packBytes(log); got < uninterrupted+half/4 {
+		t.Errorf("blocks with the wrong digest were used: %d bytes, and %d without interruption", got, uninterrupted)
+	}
+}
