@@ -75,6 +75,8 @@ type collector struct {
 	end   *PackEnd   // of the pack that was last emitted or added to small
 
 	doneWeight, weight int64 // of the pieces collected so far, and of all; see piece.weight
+
+	resumed float64 // the progress of the packs that were kept from an earlier attempt
 }
 
 // running is a job that has been handed to the WorkerPool.
@@ -182,6 +184,10 @@ func (c *collector) take(j *job) error {
 		packBytes += len(p.Bytes)
 	}
 
+	// An earlier attempt may have sent the start of the piece.
+	weightBefore := max(float64(c.doneWeight), c.resumed*float64(c.weight))
+	weightLeft := max(float64(c.doneWeight+j.piece.weight())-weightBefore, 0)
+
 	for i, p := range j.packs {
 		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= c.sizes.least { // only wire packs have an order
 			if err := c.putSmall(); err != nil {
@@ -191,7 +197,7 @@ func (c *collector) take(j *job) error {
 
 		takenBytes += len(p.Bytes)
 		ofPiece := float64(takenBytes) / float64(packBytes)
-		c.enc.packaged = (float64(c.doneWeight) + ofPiece*float64(j.piece.weight())) / float64(c.weight)
+		c.enc.packaged = (weightBefore + ofPiece*weightLeft) / float64(c.weight)
 
 		c.end = ends[i]
 		if p.ID.IsZero() {
@@ -234,7 +240,7 @@ func (c *collector) putSmall() error {
 
 func (c *collector) emit(p pack.Pack) error {
 	if c.resumable {
-		mark := Mark{Pack: p.Ref}
+		mark := Mark{Pack: p.Ref, Progress: c.enc.packaged}
 		if len(c.small.Bytes) == 0 { // otherwise earlier frames are still to come
 			mark.End = c.end
 		}

@@ -65,6 +65,8 @@ type VolumeLayout struct {
 type Mark struct {
 	Pack pack.Ref `json:"pack"`
 	End  *PackEnd `json:"end,omitempty"` // nil if encoding cannot continue after this pack
+
+	Progress float64 `json:"progress,omitempty"` // Encoder.Progress with this pack
 }
 
 // PackEnd says that a pack and those before it hold exactly the changes before a position.
@@ -218,8 +220,9 @@ func (c *collector) resume(ctx context.Context) error {
 	}
 
 	c.enc.resumeLog.Begin(c.layout(), marks)
-	for i, mark := range marks {
-		c.enc.packaged = float64(c.done) / float64(len(c.pieces)) * float64(i+1) / float64(len(marks))
+	for _, mark := range marks {
+		c.resumed = min(max(mark.Progress, c.resumed), 1)
+		c.enc.packaged = c.resumed
 		if err := c.list(pack.Pack{Ref: mark.Pack}); err != nil {
 			return err
 		}

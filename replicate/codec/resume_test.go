@@ -18,6 +18,8 @@ type memoryLog struct {
 	layout Layout
 	marks  []Mark
 	packs  map[pack.ID][]byte
+
+	progress []float64 // of the last attempt, after each pack
 }
 
 func (l *memoryLog) Earlier(context.Context) (Layout, []Mark, error) { return l.layout, l.marks, nil }
@@ -34,8 +36,10 @@ func (l *memoryLog) attempt(t *testing.T, changes []VolumeChange, effort Effort,
 	e.pieceSize = pieceSize
 	e.SetEffort(effort)
 	e.SetResumeLog(l)
+	l.progress = nil
 
 	sum, err := e.Encode(t.Context(), changes, func(p pack.Pack) error {
+		l.progress = append(l.progress, e.Progress())
 		if p.Bytes == nil {
 			kept++
 		} else {
@@ -138,6 +142,9 @@ func TestEpochContinuesAfterEachPack(t *testing.T) {
 			log := &memoryLog{layout: first.layout, marks: first.marks[:stored], packs: first.packs}
 			if kept := log.attempt(t, withoutMap, Effort{Pressure: MaxPressure}, size); kept != stored {
 				t.Errorf("pieces of %d bytes: %d of %d packs are kept", size, kept, stored)
+			}
+			if !slices.Equal(log.progress[:stored], first.progress[:stored]) || !slices.IsSorted(log.progress) {
+				t.Errorf("after %d packs, the progress is %v, and was %v", stored, log.progress, first.progress)
 			}
 
 			all := len(log.marks)
