@@ -2,7 +2,6 @@ package replicate
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -38,33 +37,35 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.inFlight = semaphore.NewWeighted(int64(s.pool.puts) * pack.MaxBytes)
 
+	transfer := func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
+		if len(p.Lent) > 0 {
+			if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
+				for _, l := range p.Lent {
+					skipped := int64(l.Blocks) * pack.DedupBlockBytes
+					m.PackSkipped(skipped)
+					o.deduplicated.Add(skipped)
+				}
+				return err
+			} // deduplication failed, so fall back to sending the whole pack
+		}
+
+		m.PackQueued(int64(p.Size))
+		return to.PutPack(ctx, group, term, p)
+	}
+
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
-			// If the check fails for another reason, the upload reports any lasting error.
-			if o.resuming {
-				stored, err := to.StoredPacks(ctx, group, term, p.Ref)
-				if lacksSpace(err) {
-					return err
-				}
-				if stored == 1 {
-					m.PackSkipped(int64(p.Size))
-					return nil
-				}
+			ask := spaceQueryFor(to, group, term, p.Ref)
+			stored, err := s.pool.full.check(ctx, o.resuming, ask)
+			if err != nil {
+				return err
+			}
+			if stored {
+				m.PackSkipped(int64(p.Size))
+				return nil
 			}
 
-			if len(p.Lent) > 0 {
-				if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
-					for _, l := range p.Lent {
-						skipped := int64(l.Blocks) * pack.DedupBlockBytes
-						m.PackSkipped(skipped)
-						o.deduplicated.Add(skipped)
-					}
-					return err
-				} // deduplication failed, so fall back to sending the whole pack
-			}
-
-			m.PackQueued(int64(p.Size))
-			return to.PutPack(ctx, group, term, p)
+			return s.pool.full.upload(ctx, ask, func(ctx context.Context) error { return transfer(ctx, p, on) })
 		})
 	}
 
@@ -116,9 +117,6 @@ func (o *outbox) put(p pack.Pack) error {
 	o.held = nil
 	return nil
 }
-
-// lacksSpace reports whether err means that the provider stores no more data of the group.
-func lacksSpace(err error) bool { return errors.Is(err, rpc.ErrFull) || errors.Is(err, rpc.ErrQuota) }
 
 // wait waits for all uploads. It returns the pack that was held back, if any, or the first error.
 func (o *outbox) wait() ([]pack.Pack, error) {

@@ -36,6 +36,7 @@ type Pool struct {
 	indexes *indexBudget
 	load    loadAverage  // of the packaging of all groups
 	running atomic.Int64 // number of running shippers
+	full    fullNodeGuard
 
 	round struct {
 		sync.Mutex

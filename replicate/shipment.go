@@ -270,26 +270,42 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 // checkedBytesMin is the size below which sending a pack costs hardly more than asking for it.
 const checkedBytesMin = 4 << 10
 
+// inlineQuery returns the query for the pack that goes with the current commit, or nil if there is
+// none that is worth asking for.
+func (s *Shipper) inlineQuery(term uint64) spaceQuery {
+	inline := s.current.inline
+	if len(inline) == 0 || inline[0].Size < checkedBytesMin {
+		return nil
+	}
+	return spaceQueryFor(s.opt.Provider, s.opt.Group.ID(), term, inline[0].Ref)
+}
+
 // checkInline returns an error if the provider lacks the space for the pack that goes with the
 // current commit. Each session would otherwise send that pack again.
 func (s *Shipper) checkInline(ctx context.Context, term uint64) error {
-	for _, p := range s.current.inline {
-		if !s.resuming || p.Size < checkedBytesMin {
-			continue
-		}
-		if _, err := s.opt.Provider.StoredPacks(ctx, s.opt.Group.ID(), term, p.Ref); lacksSpace(err) {
-			return fmt.Errorf("commit of %s: %w", s.current.point, err)
-		}
+	ask := s.inlineQuery(term)
+	if ask == nil {
+		return nil
+	}
+	if _, err := s.opt.Pool.full.check(ctx, s.resuming, ask); err != nil {
+		return fmt.Errorf("commit of %s: %w", s.current.point, err)
 	}
 	return nil
 }
 
 // answeredCommit sends the current commit and records its timing.
 func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint64, err error) {
-	ctx = context.WithValue(ctx, firstWriteKey{}, s.current.epoch.FirstWrite())
-	err = timed(ctx, s.stages, func(ctx context.Context) (err error) {
+	send := func(ctx context.Context) (err error) {
 		number, err = s.opt.Provider.Commit(ctx, term, s.current.commit, s.current.inline)
 		return err
+	}
+
+	ctx = context.WithValue(ctx, firstWriteKey{}, s.current.epoch.FirstWrite())
+	err = timed(ctx, s.stages, func(ctx context.Context) error {
+		if ask := s.inlineQuery(term); ask != nil {
+			return s.opt.Pool.full.upload(ctx, ask, send)
+		}
+		return send(ctx)
 	})
 	return number, err
 }
