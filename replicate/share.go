@@ -3,6 +3,7 @@ package replicate
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/weirstor/weir/replicate/codec"
@@ -100,9 +101,11 @@ func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 		return nil, err
 	}
 
+	runtime.LockOSThread() // both readings must come from one thread's clock
 	before := threadTime()
 	return func() {
 		cpu := threadTime() - before
+		runtime.UnlockOSThread()
 		s.workers.Charge(int64(cpu))
 		s.stages.AddCPUTime(cpu)
 		end()

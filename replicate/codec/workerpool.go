@@ -18,7 +18,7 @@ type WorkerPool interface {
 	// releases the memory.
 	Start(ctx context.Context, bytes int64, work func()) (free func(), err error)
 
-	// AcquireCPU is called from work and waits for a CPU. end releases the CPU.
+	// AcquireCPU waits for a CPU. end releases the CPU, and must be called on the same goroutine.
 	AcquireCPU(ctx context.Context, bytes int64) (end func(), err error)
 }
 
