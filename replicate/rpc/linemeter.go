@@ -19,6 +19,9 @@ const (
 
 	// With fewer packets in flight, a longer round trip is due to delayed acknowledgements.
 	queuedPacketsMin = 10
+
+	// So many samples in a row show an outage, or that sending has begun.
+	trendSamples = 3
 )
 
 // LineUse says what has held back the sending over a Line.
@@ -28,6 +31,10 @@ const (
 	LineIdle  LineUse = iota // most of the time, it would have taken more data
 	LineLossy                // data was waiting because packets were lost, and not behind a queue
 	LineFull                 // data was waiting for the line's rate
+
+	LineStalled  // sent data is not being acknowledged
+	LineResumed  // it was stalled seconds ago, so the rates are too low
+	LineStarting // the measurement or the sending has only just begun
 )
 
 // LineFigures describe a Line as the kernel measures it (TCP_INFO, tcp(7)).
@@ -46,6 +53,7 @@ type lineSample struct {
 
 	acked, received, sent, resent uint64 // bytes
 	waiting, queued               bool   // data waited in the kernel; in the queue of a router
+	unacked                       bool   // sent data waited for its acknowledgement
 
 	roundTrip time.Duration // of the busiest connection
 	local     bool          // likewise
@@ -97,6 +105,7 @@ func (m *lineMeter) add(current map[*laneConn]*unix.TCPInfo, now time.Time) {
 		s.resent += info.Bytes_retrans - before.Bytes_retrans
 
 		const jitter = 2000 // microseconds
+		s.unacked = s.unacked || info.Unacked > 0
 		s.waiting = s.waiting || info.Notsent_bytes > 0
 		if info.Unacked >= queuedPacketsMin && info.Rtt > info.Min_rtt+info.Min_rtt/8+jitter {
 			s.queued = true
@@ -121,7 +130,7 @@ func (l *Line) Figures() LineFigures {
 
 	samples := l.meter.samples
 	if len(samples) == 0 {
-		return LineFigures{}
+		return LineFigures{Use: LineStarting}
 	}
 
 	last := samples[len(samples)-1]
@@ -150,6 +159,8 @@ func (l *Line) Figures() LineFigures {
 // useOf judges the samples of the last two rateWindows.
 func useOf(samples []lineSample, loss float64) LineUse {
 	var all, busy, queued int
+	var busyInARow, silentInARow int
+	stalled := false
 	for _, s := range samples {
 		if samples[len(samples)-1].at.Sub(s.at) >= 2*rateWindow {
 			continue
@@ -157,13 +168,30 @@ func useOf(samples []lineSample, loss float64) LineUse {
 		all++
 		if s.waiting || s.queued {
 			busy++
+			busyInARow++
+		} else {
+			busyInARow = 0
 		}
 		if s.queued {
 			queued++
 		}
+
+		if s.unacked && s.acked == 0 {
+			silentInARow++
+		} else {
+			silentInARow = 0
+		}
+		stalled = stalled || silentInARow >= trendSamples
 	}
 
+	justBegun := all == len(samples) || busyInARow >= trendSamples
 	switch {
+	case silentInARow >= trendSamples:
+		return LineStalled
+	case stalled:
+		return LineResumed
+	case 2*busy < all && justBegun:
+		return LineStarting
 	case 2*busy < all:
 		return LineIdle
 	case loss >= harmfulLoss && 2*queued < busy:

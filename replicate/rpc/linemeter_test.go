@@ -47,3 +47,31 @@ func TestLineFigures(t *testing.T) {
 		}
 	}
 }
+
+func TestUseOfAChangingLine(t *testing.T) {
+	kinds := map[rune]lineSample{
+		'.': {},
+		'#': {acked: 1e6, unacked: true, waiting: true, queued: true},
+		'x': {unacked: true, waiting: true},
+	}
+
+	for seconds, want := range map[string]LineUse{
+		"..#":               LineStarting,
+		"............###":   LineStarting,
+		"............#.#":   LineIdle,
+		"############xx":    LineFull,
+		"############xxx":   LineStalled,
+		"#####xxxxxxx###":   LineResumed,
+		"xxxxxxx##########": LineFull,
+	} {
+		var samples []lineSample
+		for i, kind := range seconds {
+			sample := kinds[kind]
+			sample.at = time.Unix(int64(i), 0)
+			samples = append(samples, sample)
+		}
+		if got := useOf(samples, 0); got != want {
+			t.Errorf("%s: use %d, want %d", seconds, got, want)
+		}
+	}
+}

@@ -1,5 +1,7 @@
 package lag
 
+import "github.com/weirstor/weir/replicate/rpc"
+
 // Special results of catchUp.
 const (
 	notKnown = 0
@@ -13,11 +15,21 @@ const similarFactor = 8
 // alikeFactor is the largest factor between the predicted compression of writes that count as alike.
 const alikeFactor = 2
 
+// linkRateMin is the rate in bytes per second below which the link carries only the small calls of
+// a group, while its packs wait for their turn.
+const linkRateMin = 1 << 10
+
 // catchUp estimates the seconds until the group has caught up. It returns notKnown without enough
 // data, and never if the group cannot catch up at the current rates.
 func (f *Facts) catchUp() float64 {
 	if f.unreachable() || f.quorumLost() {
 		return never
+	}
+
+	interrupted := f.Line.Use == rpc.LineStalled || f.Line.Use == rpc.LineResumed
+	awaitsTurn := f.sending() && f.Stages.UnderWay.LinkRate < linkRateMin && f.Limit == nil
+	if interrupted || awaitsTurn {
+		return notKnown
 	}
 
 	rate, done := f.replicationRate()

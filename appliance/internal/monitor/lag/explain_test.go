@@ -63,6 +63,10 @@ func TestBottleneck(t *testing.T) {
 			"28 % of the time, at 91 % of a processor. Hosts write 10 MiB/s, 5.0 MiB/s of that is committed"},
 		"packaging without a processor": {with(busy(stages.Packaging), func(f *Facts) { f.Stages.Recent.CPU = 2 * time.Second }), api.LagPackaging,
 			"got 9 % of a processor"},
+		"packaging waits for a full link": {with(busy(stages.Packaging), func(f *Facts) { f.Line.Use = rpc.LineFull }), api.LagLink,
+			"sending took 30 % of the time"},
+		"outage": {with(busy(stages.Link), func(f *Facts) { f.Line.Use = rpc.LineStalled }), api.LagLink,
+			"has carried nothing"},
 		"gateway's disk": {busy(stages.Log), api.LagGatewayDisk, "gateway's own disk"},
 		"link":           {busy(stages.Link), api.LagLink, "it carried 2.7 MiB/s; the hosts' current writes need 2.0 MiB/s after packaging"},
 		"own limit":      {with(busy(stages.Link), func(f *Facts) { f.Limit = &api.Limit{InForce: "512kbit"} }), api.LagLink, "its own bandwidth limit of 512kbit"},
@@ -126,6 +130,9 @@ func TestOnlyAFullLinkShouldBeFaster(t *testing.T) {
 		rpc.LineIdle:  "not full at present, and a round trip takes 100ms",
 		rpc.LineLossy: "loses 1.0 % of the packets",
 		rpc.LineFull:  "sending took",
+
+		rpc.LineStarting: "not known yet",
+		rpc.LineResumed:  "not known yet",
 	} {
 		f := behind(map[stages.Stage]float64{stages.Link: 30})
 		f.Line = rpc.LineFigures{Use: use, RoundTrip: 100 * time.Millisecond, Loss: 0.01}
@@ -141,6 +148,27 @@ func TestOnlyAFullLinkShouldBeFaster(t *testing.T) {
 			if got := Explain(f); !strings.Contains(got.Reason, cause) || strings.Contains(got.Action, "faster link") {
 				t.Errorf("use %d: %s\ndo: %s", use, got.Reason, got.Action)
 			}
+		}
+	}
+}
+
+func TestNoEstimateFromAnInterruptedRate(t *testing.T) {
+	for name, tc := range map[string]struct {
+		use   rpc.LineUse
+		rate  float64
+		known bool
+	}{
+		"steady":              {rpc.LineFull, 50e3, true},
+		"during an outage":    {rpc.LineStalled, 50e3, false},
+		"after an outage":     {rpc.LineResumed, 50e3, false},
+		"behind other groups": {rpc.LineFull, 44, false},
+	} {
+		f := behind(nil)
+		f.Dirtying = 0
+		f.Line.Use = tc.use
+		f.Stages.UnderWay = stages.Progress{HostBytes: f.Waiting, Packaged: 1, Made: 1e6, LinkRate: tc.rate}
+		if got := Explain(f).CatchUp; (got != notKnown) != tc.known {
+			t.Errorf("%s: catches up in %v s", name, got)
 		}
 	}
 }

@@ -71,6 +71,11 @@ func (f *Facts) unreachable() bool {
 	return !f.quorumLost() && (f.Trouble.Err != nil || f.State == replicate.Connecting)
 }
 
+// linkIsBusy reports whether the data of any group has recently waited for the link.
+func (f *Facts) linkIsBusy() bool {
+	return !f.Line.Local && f.Line.Use != rpc.LineIdle && f.Line.Use != rpc.LineStarting
+}
+
 // times returns the time per stage in the window, and assigns the time of an unfinished transfer to
 // its most likely stage.
 func (f *Facts) times() stages.Times {
@@ -87,6 +92,13 @@ func (f *Facts) times() stages.Times {
 		t[stages.Link] += open // like the previous epochs
 	default:
 		t[stages.ProviderDisk] += open // the provider has all the data but has not replied
+	}
+
+	// All groups share the buffers for packaging, and a busy link keeps them occupied.
+	packaging, cpu := t[stages.Packaging], f.Stages.Recent.CPU
+	if f.linkIsBusy() && float64(cpu) < lowUtilization*float64(packaging) {
+		t[stages.Link] += packaging - cpu
+		t[stages.Packaging] = cpu
 	}
 
 	return t

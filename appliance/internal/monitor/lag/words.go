@@ -86,6 +86,11 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 		return reason, api.Steps(api.ReconnectAction, "if all nodes have moved, start the gateway with --providers HOST:PORT of one that is running")
 	}
 
+	if f.Line.Use == rpc.LineStalled && !f.Line.Local {
+		return "the link to the provider has carried nothing for several seconds",
+			"check the network and the provider node; sending resumes automatically"
+	}
+
 	if f.Limit != nil {
 		return f.limited()
 	}
@@ -104,6 +109,9 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	case f.Line.Local:
 		reason += "; the node runs on this computer, so the network is not the cause"
 		action = "look for other load on this computer's processors and disks"
+	case use == rpc.LineStarting || use == rpc.LineResumed:
+		reason += "; sending has only just started or resumed, so it is not known yet whether the link is full"
+		action = api.Step("to see what limits it, run in ten seconds", "weir group lag "+shell.Word(f.Group))
 	case use == rpc.LineIdle:
 		reason += fmt.Sprintf("; the link is not full at present, and a round trip takes %v", f.Line.RoundTrip.Round(time.Millisecond))
 		action = api.Step("more bandwidth would not help now; if the lag does not shrink, look for a long round trip or lost packets in the line \"link\" of",
