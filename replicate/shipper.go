@@ -350,10 +350,15 @@ func (s *Shipper) prepareRetry(err error) {
 		s.drop()
 	}
 
-	s.refused(err)
-	s.noteDamage(err)
-	s.setState(Connecting, err)
 	s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "err", err)
+	s.noteDamage(err)
+
+	// The details of a full disk are for the log. The cluster's status names the node and its space.
+	if errors.Is(err, rpc.ErrFull) && !errors.Is(err, rpc.ErrAtLimit) {
+		err = rpc.ErrFull
+	}
+	s.refused(err)
+	s.setState(Connecting, err)
 }
 
 // refused records err in the status if it means that the provider accepts no points: rpc.ErrFull,

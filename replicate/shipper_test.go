@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -589,8 +590,14 @@ func TestCommittedAllTheSame(t *testing.T) {
 	}
 }
 
-// While the provider is full, the status says so even between session attempts.
+// While the provider is full, the status says so even between session attempts. It keeps the text
+// of a limit, but not the internal details of a full disk.
 func TestRefusedUntilCommitted(t *testing.T) {
+	t.Run("disk", func(t *testing.T) { testRefusedUntilCommitted(t, rpc.ErrFull, false) })
+	t.Run("limit", func(t *testing.T) { testRefusedUntilCommitted(t, rpc.ErrAtLimit, true) })
+}
+
+func testRefusedUntilCommitted(t *testing.T, refusal error, detailed bool) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	scribble(t, rand.New(rand.NewPCG(5, 5)), v, 10)
@@ -604,7 +611,7 @@ func TestRefusedUntilCommitted(t *testing.T) {
 		switch {
 		case !full || after:
 		case call != "open":
-			return rpc.ErrFull
+			return fmt.Errorf("%w: details", refusal)
 		default:
 			if sessions++; sessions == 3 {
 				close(again)
@@ -615,7 +622,7 @@ func TestRefusedUntilCommitted(t *testing.T) {
 
 	r.start()
 	<-again
-	if got := r.ship.Status().Refused; !errors.Is(got, rpc.ErrFull) {
+	if got := r.ship.Status().Refused; !errors.Is(got, rpc.ErrFull) || strings.Contains(got.Error(), "details") != detailed {
 		t.Errorf("while the provider is full: %v", got)
 	}
 

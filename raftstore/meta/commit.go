@@ -96,15 +96,15 @@ const (
 	timelinesMax = 1 << 17
 )
 
-// CheckLimits returns rpc.ErrFull if the group cannot have a further point with this name, which
+// CheckLimits returns rpc.ErrAtLimit if the group cannot have a further point with this name, which
 // may be empty, on this timeline.
 func (ps *Points) CheckLimits(name string, timeline ident.Timeline) error {
 	if name != "" && len(ps.names) >= namesMax {
-		return fmt.Errorf("%w: a group has at most %d snapshots; delete some", rpc.ErrFull, namesMax)
+		return fmt.Errorf("%w: a group has at most %d snapshots; delete some", rpc.ErrAtLimit, namesMax)
 	}
 	if len(ps.timelines) >= timelinesMax && ps.timeline(timeline) < 0 {
 		return fmt.Errorf("%w: a group has at most %d timelines; move its volumes to a new group",
-			rpc.ErrFull, timelinesMax)
+			rpc.ErrAtLimit, timelinesMax)
 	}
 	return nil
 }

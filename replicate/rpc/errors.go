@@ -44,7 +44,14 @@ var (
 	ErrTooOld            = errkind.Conflict.Errorf("a node of the cluster is too old for it; update that node first")
 )
 
-const errorDomain = "weir"
+// ErrAtLimit is an ErrFull whose cause is a limit that the error's text names, and not a full disk.
+// It is sent as an ErrFull with the metadata limitKey.
+var ErrAtLimit = fmt.Errorf("%w", ErrFull)
+
+const (
+	errorDomain = "weir"
+	limitKey    = "limit"
+)
 
 // reasons ties each sentinel to its name on the wire.
 var reasons = []struct {
@@ -124,6 +131,9 @@ func ToStatus(err error) error {
 		if d := (*denial)(nil); r.err == ErrBadRequest && errors.As(err, &d) {
 			info.Metadata = map[string]string{denialKey: d.name}
 		}
+		if r.err == ErrFull && errors.Is(err, ErrAtLimit) {
+			info.Metadata = map[string]string{limitKey: "reached"}
+		}
 		if st, derr := status.New(r.code, err.Error()).WithDetails(info); derr == nil {
 			return st.Err()
 		}
@@ -159,6 +169,9 @@ func FromStatus(err error) error {
 			}
 			if d, ok := denials[info.GetMetadata()[denialKey]]; ok {
 				return &remoteError{text: st.Message(), sentinel: d}
+			}
+			if r.err == ErrFull && info.GetMetadata()[limitKey] != "" {
+				return &remoteError{text: st.Message(), sentinel: ErrAtLimit}
 			}
 			return &remoteError{text: st.Message(), sentinel: r.err}
 		}

@@ -91,3 +91,12 @@ func TestSpentCrossesTheWire(t *testing.T) {
 		t.Errorf("account %v", a.Sum())
 	}
 }
+
+func TestLimitDiffersFromAFullDisk(t *testing.T) {
+	for sent, atLimit := range map[error]bool{ErrFull: false, ErrAtLimit: true} {
+		got := FromStatus(ToStatus(fmt.Errorf("%w: details", sent)))
+		if !errors.Is(got, ErrFull) || errors.Is(got, ErrAtLimit) != atLimit {
+			t.Errorf("at a limit: %v; received %#v", atLimit, got)
+		}
+	}
+}

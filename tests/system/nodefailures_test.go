@@ -198,7 +198,7 @@ func (m *machinePark) fillDisk() {
 	h.fill()
 	m.write()
 	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded",
-		"the disk of provider node p2 is full (0 B free of 400 GiB): it stores no new points", "do: free space on p2, …", "…")
+		"the disk of provider node p2 is full (0 B free of 400 GiB, including the reserve that it keeps free): it stores no new points", "do: free space on p2, …", "…")
 	m.prints("gw", "node_full", "alert", "list")
 	h.free()
 	m.prints("gw", "(gateway): ok", "status", "--check")

@@ -206,10 +206,11 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 
 func checkGroupLimit(st *meta.State, gateway string) error {
 	if st.GroupCount() >= rpc.MaxGroups {
-		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
+		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrAtLimit, rpc.MaxGroups)
 	}
 	if st.GroupCount() >= rpc.MaxGatewayGroups && len(st.OwnedBy(gateway)) >= rpc.MaxGatewayGroups {
-		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, rpc.MaxGatewayGroups)
+		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider",
+			rpc.ErrAtLimit, gateway, rpc.MaxGatewayGroups)
 	}
 	return nil
 }

@@ -58,7 +58,8 @@ func (s *Store) CheckBacklog() error {
 	if err == nil {
 		err = errors.New("the bucket accepts them too slowly")
 	}
-	return fmt.Errorf("%w: %d bytes of packs are waiting for the bucket, and the limit is %d: %w", packs.ErrFull, stored, limit, err)
+	return fmt.Errorf("%w: %w: %d bytes of packs are waiting for the bucket, and the limit is %d: %w",
+		rpc.ErrAtLimit, packs.ErrFull, stored, limit, err)
 }
 
 // ingestBlocked reports whether a point cannot be ingested because the bucket is unreachable. Only

@@ -22,8 +22,8 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 			full = append(full, api.ClusterFault{
 				Kind: api.FaultNodeFull,
 				Node: name,
-				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s): it stores no new points", name,
-					humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
+				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s, including the reserve that it keeps free): it stores no new points",
+					name, humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
 				Action: SpaceAction(st, name),
 			})
 		}
