@@ -1,13 +1,13 @@
 package admin
 
 import (
-	"errors"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -19,15 +19,16 @@ import (
 
 // handler binds the routes to the framework.
 func (s *Server) handler(logins http.Handler) http.Handler {
-	e := echo.New()
-	e.HideBanner, e.HidePort = true, true
-	e.HTTPErrorHandler = s.fail
+	e := echo.NewWithConfig(echo.Config{
+		Logger:           slog.New(slog.DiscardHandler), // the default writes to standard output
+		HTTPErrorHandler: s.fail,
+	})
 
 	for _, r := range s.dispatcher.routes {
 		e.Add(r.Method, calls.Root+echoPath(r.Path), adapt(s.dispatcher, r))
 	}
 
-	e.GET(calls.Root+"/openapi.json", func(c echo.Context) error {
+	e.GET(calls.Root+"/openapi.json", func(c *echo.Context) error {
 		document, err := describeAPI(c.QueryParam("results"))
 		if err != nil {
 			return err
@@ -52,7 +53,7 @@ func echoPath(p string) string {
 
 // adapt turns a route into a framework handler.
 func adapt(d *dispatcher, r *route) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		req := &request{
 			http: c.Request(),
 			Request: calls.Request{
@@ -97,10 +98,10 @@ func addPages(e *echo.Echo, site *web.Site) {
 
 // servePage gives a page its path parameters, unescaped.
 func servePage(h http.Handler, names []string) echo.HandlerFunc {
-	return func(c echo.Context) error {
+	return func(c *echo.Context) error {
 		r := c.Request()
 		for i, name := range names {
-			r.SetPathValue(name, unescaped(c.ParamValues()[i]))
+			r.SetPathValue(name, unescaped(c.PathValues()[i].Value))
 		}
 		h.ServeHTTP(c.Response(), r)
 		return nil
@@ -108,29 +109,28 @@ func servePage(h http.Handler, names []string) echo.HandlerFunc {
 }
 
 // fail responds with problem details.
-func (s *Server) fail(err error, c echo.Context) {
-	var he *echo.HTTPError
-	if errors.As(err, &he) {
-		if he.Code == http.StatusNotFound && wantsPage(c.Request()) {
+func (s *Server) fail(c *echo.Context, err error) {
+	if status := echo.StatusCode(err); status != 0 {
+		if status == http.StatusNotFound && wantsPage(c.Request()) {
 			s.site.Missing(c.Response(), c.Request())
 			return
 		}
-		err = frameworkProblem(he)
+		err = frameworkProblem(status)
 	}
 
 	p := s.dispatcher.problemFor(c.Request(), err)
 	if p.Status >= http.StatusInternalServerError {
 		s.log.Warn("call failed", "method", c.Request().Method, "path", c.Request().URL.Path, "err", err)
 	}
-	if !c.Response().Committed {
+	if response, _ := echo.UnwrapResponse(c.Response()); response == nil || !response.Committed {
 		writeProblem(c.Response(), p, err)
 	}
 }
 
 // frameworkProblem translates what the framework itself refuses: unknown paths and methods.
-func frameworkProblem(he *echo.HTTPError) *api.Problem {
-	p := &api.Problem{Type: "about:blank", Title: http.StatusText(he.Code), Status: he.Code}
-	if he.Code == http.StatusNotFound {
+func frameworkProblem(status int) *api.Problem {
+	p := &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status}
+	if status == http.StatusNotFound {
 		p = api.ProblemOf(api.ErrNotFound)
 		p.Detail, p.Action = "there is no such path", "see "+calls.Root+"/openapi.json"
 	}

@@ -83,6 +83,22 @@ func TestOneValueForAList(t *testing.T) {
 	}
 }
 
+// Existing files may use forms that YAML 1.2 forbids or reads differently. Version 4 of the library
+// fails each case, even with its defaults for version 3.
+func TestLenientSyntax(t *testing.T) {
+	for text, want := range map[string]server{
+		"to: [a]# no space before the comment": {To: []string{"a"}},
+		`host: "it\'s"`:                        {Host: "it's"},
+		"to: [fd00::, a]":                      {To: []string{"fd00::", "a"}},
+		"{host: fd00::}":                       {Host: "fd00::"},
+	} {
+		var got server
+		if err := Decode([]byte(text), &got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: read %+v (%v), want %+v", text, got, err, want)
+		}
+	}
+}
+
 func TestMisfits(t *testing.T) {
 	const keys = `"xyz" is not known here; there is best, log_budget, notes, rest, servers, share, verbose`
 	for text, want := range map[string]string{

@@ -10,11 +10,10 @@ import (
 	"path"
 	"strings"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/parser"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/renderer/html"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/docs"
@@ -26,8 +25,10 @@ const manualIndex = "guide.md"
 func (s *Site) manualPage() *page {
 	// The headings get the same anchors as on GitHub. Cell alignment would need inline styles,
 	// which the content security policy forbids.
-	markdown := goldmark.New(goldmark.WithParserOptions(parser.WithAutoHeadingID()),
-		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignNone))))
+	markdown := parser.New(parser.WithAutoHeadingID(), parser.WithExtensions(extension.NewTableParser()))
+	tables := extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignNone))
+	renderer := html.New(html.WithExtensions(tables))
+
 	return &page{
 		path: api.ManualPath + "{file...}",
 		file: "manual.html",
@@ -40,16 +41,17 @@ func (s *Site) manualPage() *page {
 				return fmt.Errorf("%w: the manual has no page %s", api.ErrNotFound, name)
 			}
 
-			var html bytes.Buffer
-			tree := markdown.Parser().Parse(text.NewReader(source))
-			unlinkMissing(tree, path.Dir(name))
+			tree := markdown.Parse(source)
+			unlinkMissing(tree, source, path.Dir(name))
 
-			if err := markdown.Renderer().Render(&html, source, tree); err != nil {
+			var body bytes.Buffer
+			if err := renderer.Render(&body, source, tree); err != nil {
 				return fmt.Errorf("page %s of the manual: %w", name, err)
 			}
 
 			heading, _, _ := strings.Cut(string(source), "\n")
-			v.title, v.model = strings.TrimLeft(heading, "# "), template.HTML(html.String()) //nolint:gosec // embedded text, and goldmark omits raw HTML
+			v.title = strings.TrimLeft(heading, "# ")
+			v.model = template.HTML(body.String()) //nolint:gosec // embedded text, and goldmark omits raw HTML
 			return nil
 		},
 	}
@@ -57,17 +59,17 @@ func (s *Site) manualPage() *page {
 
 // unlinkMissing turns links to files that only the source tree has into plain text. dir is the
 // directory of the page.
-func unlinkMissing(n ast.Node, dir string) {
+func unlinkMissing(n ast.Node, source []byte, dir string) {
 	for child := n.FirstChild(); child != nil; {
 		next := child.NextSibling()
 
-		if link, ok := child.(*ast.Link); ok && !canFollow(dir, string(link.Destination)) {
+		if link, ok := child.(*ast.Link); ok && !canFollow(dir, link.Destination.Value(source)) {
 			for link.HasChildren() {
-				n.InsertBefore(n, link, link.FirstChild())
+				n.InsertBefore(link, link.FirstChild())
 			}
-			n.RemoveChild(n, link)
+			n.RemoveChild(link)
 		} else {
-			unlinkMissing(child, dir)
+			unlinkMissing(child, source, dir)
 		}
 
 		child = next

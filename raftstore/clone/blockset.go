@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 
 	"github.com/weirstor/weir/intercept/leaf"
 )
@@ -25,11 +25,10 @@ func (s *blockSet) count() uint64 { return s.inLong + s.short.GetCardinality() }
 // longFrom returns the first long run that ends at or after b. If there is none, both results are
 // math.MaxUint64.
 func (s *blockSet) longFrom(b uint64) (first, end uint64) {
-	first, end = math.MaxUint64, math.MaxUint64
-	s.long.Ascend(b, func(e, f uint64) bool {
-		first, end = f, e
-		return false
-	})
+	end, first, found := s.long.Seek(b)
+	if !found {
+		return math.MaxUint64, math.MaxUint64
+	}
 	return first, end
 }
 
@@ -89,14 +88,15 @@ func (s *blockSet) each(f func(first, count uint64)) {
 	}
 
 	short := s.short.Iterator()
-	upTo := func(end, first uint64) bool {
+	upTo := func(first, end uint64) {
 		for short.HasNext() && short.PeekNext() < first {
 			put(short.Next(), 1)
 		}
 		put(first, end-first)
-		return true
 	}
 
-	s.long.Scan(upTo)
+	for end, first := range s.long.All() {
+		upTo(first, end)
+	}
 	upTo(math.MaxUint64, math.MaxUint64)
 }

@@ -108,11 +108,11 @@ func (ps *Points) bringBack(m *InsertPoint, c *chain.Commit) (_ packedPoint, ok 
 	}
 
 	key, position := packedPoint{timeline: uint32(timeline), end: c.End}, ps.from(m.Number)
-	next, ok := ps.tree.GetAt(position)
+	next, ok := ps.tree.LookupAt(position)
 	if !ok || next.number() == m.Number || !packedLess(key, next) {
 		return packedPoint{}, false
 	}
-	if before, ok := ps.tree.GetAt(position - 1); ok && !packedLess(before, key) {
+	if before, ok := ps.tree.LookupAt(position - 1); ok && !packedLess(before, key) {
 		return packedPoint{}, false
 	}
 

@@ -66,17 +66,12 @@ func expand(commit string, before iter.Seq[[]byte]) string {
 // fullCommit returns the canonical encoding of the commit of a point in the tree.
 func (ps *Points) fullCommit(s packedPoint) string {
 	return expand(ps.unpack(s).commit, func(yield func([]byte) bool) {
-		ps.tree.Descend(s, func(o packedPoint) bool { return !packedLess(o, s) || yield([]byte(ps.unpack(o).commit)) })
+		for o := range ps.tree.Descend(s) {
+			if packedLess(o, s) && !yield([]byte(ps.unpack(o).commit)) {
+				return
+			}
+		}
 	})
-}
-
-// after returns the point that follows s in the tree.
-func (ps *Points) after(s packedPoint) (next packedPoint, ok bool) {
-	ps.tree.Ascend(s, func(o packedPoint) bool {
-		next, ok = o, packedLess(s, o)
-		return !ok
-	})
-	return next, ok
 }
 
 // setCommit replaces the stored form (full or delta) of a point's commit.
@@ -93,9 +88,9 @@ func (ps *Points) setCommit(s packedPoint, commit string) {
 // insert adds a point to the tree. p.commit must be the full commit.
 func (ps *Points) insert(p point) packedPoint {
 	whole, key := p.commit, packedPoint{timeline: p.timeline, end: p.end}
-	if next, ok := ps.after(key); ok { // out of order, which a damaged store can cause
+	if next, ok := ps.tree.SeekNext(key); ok { // out of order, which a damaged store can cause
 		ps.setCommit(next, ps.fullCommit(next))
-	} else if last, ok := ps.tree.Max(); ok && packedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
+	} else if last, ok := ps.tree.Back(); ok && packedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
 		p.commit = string(chain.Delta([]byte(whole), []byte(ps.entry(last).Data)))
 	}
 	s := ps.pack(p)
@@ -116,7 +111,7 @@ type newest struct {
 // into it.
 func (ps *Points) remove(key packedPoint) {
 	s, _ := ps.tree.Delete(key)
-	if next, ok := ps.after(s); ok && next.delta() {
+	if next, ok := ps.tree.SeekNext(s); ok && next.delta() {
 		ps.setCommit(next, expand(ps.unpack(next).commit, singleCommit(ps.unpack(s).commit)))
 	}
 }

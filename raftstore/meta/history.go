@@ -21,7 +21,7 @@ type History struct {
 func (ps *Points) History() *History {
 	return &History{
 		group:  Points{id: ps.id, timelines: ps.timelines},
-		points: ps.tree.Items(),
+		points: slices.AppendSeq(make([]packedPoint, 0, ps.tree.Len()), ps.tree.All()),
 	}
 }
 

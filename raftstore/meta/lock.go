@@ -105,7 +105,7 @@ func (s *State) advanceLock(g *group, storedBytes uint64) {
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.remaining(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
-	if head, ok := g.tree.Max(); ok && l.active() && !hasHour && !s.Retired(g.id) && g.usable(head) {
+	if head, ok := g.tree.Back(); ok && l.active() && !hasHour && !s.Retired(g.id) && g.usable(head) {
 		points = append(points, lockedPoint{
 			number:      head.number(),
 			since:       l.clock,

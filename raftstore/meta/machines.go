@@ -64,7 +64,7 @@ func (m *SetMachine) apply(s *State, _ uint64) Result {
 // machinesInUse returns a new list of the versions that apply to an existing point.
 func (g *group) machinesInUse() (used []machineVersion) {
 	for i, v := range g.machines {
-		if p, ok := g.tree.GetAt(g.from(v.from)); ok && (i == len(g.machines)-1 || p.number() < g.machines[i+1].from) {
+		if p, ok := g.tree.LookupAt(g.from(v.from)); ok && (i == len(g.machines)-1 || p.number() < g.machines[i+1].from) {
 			used = append(used, v)
 		}
 	}
@@ -91,7 +91,7 @@ func (s *State) MachineAt(id ident.GroupID, number uint64) (string, error) {
 	if number == 0 {
 		return g.machineAt(g.Head().Number), nil
 	}
-	if p, ok := g.tree.GetAt(g.from(number)); !ok || p.number() != number || p.hidden {
+	if p, ok := g.tree.LookupAt(g.from(number)); !ok || p.number() != number || p.hidden {
 		return "", refuse(rpc.ErrUnknown, "point number %d of group %s", number, g.name).Err
 	}
 	return g.machineAt(number), nil

@@ -75,15 +75,14 @@ func (m *SetMinimumRetention) apply(s *State, _ uint64) Result {
 // the terms of like.
 func (ps *Points) lockPast(r Rule, first uint64, like lockedPoint) {
 	points, filter := slices.Clone(ps.lock.points), r.filter()
-	ps.tree.Reverse(func(p packedPoint) bool {
+	for p := range ps.tree.Backward() {
 		if like.number = p.number(); like.number < first {
-			return false
+			break
 		}
 		if !p.hidden && filter.keeps(ps.unpack(p).time) && ps.usable(p) && !slices.Contains(points, like) {
 			points = append(points, like)
 		}
-		return true
-	})
+	}
 
 	slices.SortStableFunc(points, func(a, b lockedPoint) int { return cmp.Compare(a.number, b.number) })
 	ps.lock.points = points

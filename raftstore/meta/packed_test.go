@@ -26,7 +26,7 @@ func TestStored(t *testing.T) {
 			data := string(rc.Encode())
 			g.append(rc, data, max(g.headTime+1, rc.Time))
 
-			last, _ := g.tree.Max()
+			last, _ := g.tree.Back()
 			p := g.unpack(last)
 			if p.commit != data || p.number != g.numbers || p.time != g.headTime || last.number() != g.numbers {
 				rt.Fatalf("point %d, time %d came back as %+v, want commit %x", g.numbers, g.headTime, p, data)

@@ -15,13 +15,19 @@ import (
 // only points with lower numbers are visited. The cost is proportional to the number of points
 // visited.
 func (ps *Points) Descend(before uint64, f func(Entry) bool) {
-	each := func(p packedPoint) bool { return p.hidden || f(ps.entry(p)) }
-	if before == 0 || before > ps.numbers {
-		ps.tree.Reverse(each)
-		return
+	points := ps.tree.Backward()
+	if before != 0 && before <= ps.numbers {
+		last, ok := ps.tree.LookupAt(ps.from(before) - 1)
+		if !ok {
+			return
+		}
+		points = ps.tree.Descend(last)
 	}
-	if last, ok := ps.tree.GetAt(ps.from(before) - 1); ok {
-		ps.tree.Descend(last, each)
+
+	for p := range points {
+		if !p.hidden && !f(ps.entry(p)) {
+			return
+		}
 	}
 }
 
@@ -40,7 +46,7 @@ func (ps *Points) Outline(spread, marks int) (points []Entry, named int) {
 
 	slices.Sort(positions)
 	for _, i := range slices.Compact(positions) {
-		if p, ok := ps.tree.GetAt(i); ok && !p.hidden {
+		if p, ok := ps.tree.LookupAt(i); ok && !p.hidden {
 			points = append(points, ps.entry(p))
 		}
 	}
@@ -51,7 +57,7 @@ func (ps *Points) Outline(spread, marks int) (points []Entry, named int) {
 // from returns the position in the tree of the first point whose number is not below the one given.
 func (ps *Points) from(number uint64) int {
 	return sort.Search(ps.tree.Len(), func(i int) bool {
-		p, ok := ps.tree.GetAt(i)
+		p, ok := ps.tree.LookupAt(i)
 		return !ok || p.number() >= number
 	})
 }
@@ -61,7 +67,7 @@ func (ps *Points) from(number uint64) int {
 // point with that end takes precedence, unless the number is written with a leading zero.
 func (ps *Points) FindByLabel(called string) (Entry, error) {
 	for _, l := range ps.lock.points {
-		if p, ok := ps.tree.GetAt(ps.from(l.number)); ok && p.number() == l.number && strconv.FormatUint(uint64(p.end), 10) == called {
+		if p, ok := ps.tree.LookupAt(ps.from(l.number)); ok && p.number() == l.number && strconv.FormatUint(uint64(p.end), 10) == called {
 			return ps.entry(p), nil
 		}
 	}
@@ -74,14 +80,14 @@ func (ps *Points) FindByLabel(called string) (Entry, error) {
 	}
 
 	if newest != 0 {
-		if p, ok := ps.tree.GetAt(ps.from(newest)); ok && !p.hidden && p.number() == newest {
+		if p, ok := ps.tree.LookupAt(ps.from(newest)); ok && !p.hidden && p.number() == newest {
 			return ps.entry(p), nil
 		}
 	}
 
 	if end, err := strconv.ParseUint(called, 10, 64); err == nil {
 		for i := len(ps.timelines) - 1; i >= 0; i-- {
-			if p, ok := ps.tree.Get(packedPoint{timeline: uint32(i), end: ident.Seq(end)}); ok && !p.hidden {
+			if p, ok := ps.tree.Lookup(packedPoint{timeline: uint32(i), end: ident.Seq(end)}); ok && !p.hidden {
 				return ps.entry(p), nil
 			}
 		}

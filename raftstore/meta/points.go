@@ -125,7 +125,7 @@ func (ps *Points) find(p ident.Point) (packedPoint, bool) {
 	if i < 0 {
 		return packedPoint{}, false
 	}
-	return ps.tree.Get(packedPoint{timeline: uint32(i), end: p.End})
+	return ps.tree.Lookup(packedPoint{timeline: uint32(i), end: p.End})
 }
 
 // kept returns the point p if it is kept.
@@ -168,7 +168,7 @@ func (ps *Points) freeName(name string) string {
 
 // Head returns the newest point; the zero Entry when there is none.
 func (ps *Points) Head() Entry {
-	p, ok := ps.tree.Max()
+	p, ok := ps.tree.Back()
 	if !ok {
 		return Entry{}
 	}
@@ -179,12 +179,14 @@ func (ps *Points) Head() Entry {
 // newest points.
 func (ps *Points) List(limit int) []Entry {
 	var l []Entry
-	ps.tree.Reverse(func(p packedPoint) bool {
+	for p := range ps.tree.Backward() {
 		if !p.hidden {
 			l = append(l, ps.entry(p))
 		}
-		return limit == 0 || len(l) < limit
-	})
+		if limit != 0 && len(l) >= limit {
+			break
+		}
+	}
 	slices.Reverse(l)
 	return l
 }
@@ -193,13 +195,12 @@ func (ps *Points) List(limit int) []Entry {
 // replica decodes them in this order to catch up.
 func (ps *Points) Chain() []Entry {
 	var l []Entry
-	ps.tree.Reverse(func(p packedPoint) bool {
+	for p := range ps.tree.Backward() {
 		if p.number() <= ps.released {
-			return false
+			break
 		}
 		l = append(l, ps.entry(p))
-		return true
-	})
+	}
 	slices.Reverse(l)
 	return l
 }

@@ -1,37 +1,40 @@
 package meta
 
-import "github.com/tidwall/btree"
+import (
+	"iter"
 
-// pointTree is an ordered set of points with the methods of btree.BTreeG.
+	"github.com/tidwall/btree/v2"
+)
+
+// pointTree is an ordered set of points with the methods of btree.Table.
 //
 // It is an interface to keep the build fast. The compiler instantiates all methods of a generic
 // type again in each package that can reach the type through a field, and most of Weir's packages
 // can reach Points.
 type pointTree interface {
 	Len() int
-	Max() (packedPoint, bool)
-	Get(key packedPoint) (packedPoint, bool)
-	GetAt(index int) (packedPoint, bool)
-	Items() []packedPoint
+	Back() (packedPoint, bool)
+	Lookup(key packedPoint) (packedPoint, bool)
+	LookupAt(index int) (packedPoint, bool)
 	Set(p packedPoint) (packedPoint, bool)
 	Delete(key packedPoint) (packedPoint, bool)
-	Scan(each func(packedPoint) bool)
-	Reverse(each func(packedPoint) bool)
-	Ascend(from packedPoint, each func(packedPoint) bool)
-	Descend(from packedPoint, each func(packedPoint) bool)
+	SeekNext(key packedPoint) (packedPoint, bool)
+	All() iter.Seq[packedPoint]
+	Backward() iter.Seq[packedPoint]
+	Descend(from packedPoint) iter.Seq[packedPoint]
 
 	// clone returns a copy-on-write copy.
 	clone() pointTree
 }
 
-type pointBTree struct{ *btree.BTreeG[packedPoint] }
+type pointBTree struct{ *btree.Table[packedPoint] }
 
 // newPointTree returns an empty tree. Inlining it would show the generic type to the importers
 // again.
 //
 //go:noinline
 func newPointTree() pointTree {
-	return pointBTree{btree.NewBTreeGOptions(packedLess, btree.Options{NoLocks: true})}
+	return pointBTree{btree.NewTableOptions(btree.TableOptions[packedPoint]{Less: packedLess})}
 }
 
-func (t pointBTree) clone() pointTree { return pointBTree{t.Copy()} }
+func (t pointBTree) clone() pointTree { return pointBTree{t.Clone()} }

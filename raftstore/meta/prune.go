@@ -123,7 +123,7 @@ func (m *Prune) apply(s *State, _ uint64) Result {
 // head. It returns the numbers that it deleted.
 func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
 	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // newest first, to avoid merging deltas into doomed points
-		p, ok := ps.tree.GetAt(ps.from(n))
+		p, ok := ps.tree.LookupAt(ps.from(n))
 		if ok && p.number() == n && !protected[n] && !p.hidden && ps.names[n] == "" && n != ps.numbers {
 			ps.forget(p)
 			gone = append(gone, n)
@@ -141,19 +141,18 @@ func (s *State) release(g *group, upTo uint64, r *Result) {
 	}
 
 	var hidden []packedPoint
-	g.tree.Reverse(func(p packedPoint) bool {
+	for p := range g.tree.Backward() {
 		if p.number() <= g.released {
-			return false
+			break
 		}
 		if p.number() > upTo {
-			return true
+			continue
 		}
 		s.Packs.unreference(g.unpack(p), r)
 		if p.hidden {
 			hidden = append(hidden, p)
 		}
-		return true
-	})
+	}
 
 	g.released = upTo
 	for _, p := range hidden {

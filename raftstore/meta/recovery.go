@@ -371,10 +371,9 @@ func (g *group) recoverPointMetadata(old *group) {
 	}
 
 	survives := map[uint64]bool{}
-	g.tree.Scan(func(p packedPoint) bool {
+	for p := range g.tree.All() {
 		survives[p.number()] = true
-		return true
-	})
+	}
 
 	for number := range names {
 		if !survives[number] {

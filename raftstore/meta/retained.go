@@ -19,12 +19,11 @@ func RetainedPoints(states []*State) map[ident.GroupID]Retained {
 	for id, s := range describe(map[ident.GroupID]*State{}, states) {
 		g := s.groups[id]
 		r := Retained{Points: map[uint64]string{}, Complete: g.tree.Len() > 0}
-		g.tree.Scan(func(p packedPoint) bool {
+		for p := range g.tree.All() {
 			if !p.hidden && p.number() <= g.released {
 				r.Points[p.number()] = ""
 			}
-			return true
-		})
+		}
 
 		if !r.Complete {
 			for _, p := range g.lock.points {
@@ -53,12 +52,11 @@ func (g *group) restoreNames(earlier []*State) {
 			names[number], used[name] = name, true
 		}
 
-		g.tree.Scan(func(p packedPoint) bool {
+		for p := range g.tree.All() {
 			if name := old.names[p.number()]; name != "" && !used[name] && names[p.number()] == "" {
 				names[p.number()] = name
 			}
-			return true
-		})
+		}
 
 		g.names = names
 	}

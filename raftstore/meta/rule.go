@@ -195,17 +195,16 @@ func (ps *Points) countsForRule(p packedPoint) bool {
 func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
 	k := r.filter()
-	head, _ := ps.tree.Max()
-	ps.tree.Reverse(func(p packedPoint) bool {
+	head, _ := ps.tree.Back()
+	for p := range ps.tree.Backward() {
 		n := p.number()
 		if !ps.countsForRule(p) {
-			return true
+			continue
 		}
 		if !k.keeps(ps.sealedAt(p)+ps.shiftOf(n)) && n != head.number() && !pinned(n) {
 			drop = append(drop, n)
 		}
-		return true
-	})
+	}
 
 	slices.Reverse(drop)
 	return drop[:min(len(drop), limit)]
@@ -240,22 +239,21 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 
 // excessByCount implements ExcessBy for a rule that only keeps a number of the newest points.
 func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool) []uint64 {
-	head, _ := ps.tree.Max()
+	head, _ := ps.tree.Back()
 	over := ps.tree.Len() - ps.hidden - len(ps.names) - len(ps.unnamedStaged()) - len(ps.unnamedAssembled()) - last
 	var l []uint64
-	ps.tree.Scan(func(p packedPoint) bool {
+	for p := range ps.tree.All() {
 		if over <= 0 || len(l) == limit {
-			return false
+			break
 		}
 		if !ps.countsForRule(p) {
-			return true
+			continue
 		}
 		over--
 		if n := p.number(); n != head.number() && !pinned(n) {
 			l = append(l, n)
 		}
-		return true
-	})
+	}
 
 	return l
 }

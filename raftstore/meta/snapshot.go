@@ -178,7 +178,7 @@ func (s *State) writeRecords(e *recordWriter) {
 // members without delta support.
 func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 	var before string
-	ps.tree.Scan(func(s packedPoint) bool {
+	for s := range ps.tree.All() {
 		p, typ := ps.unpack(s), byte(recordPoint)
 		if !deltas {
 			p.commit = expand(p.commit, singleCommit(before))
@@ -187,8 +187,10 @@ func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 			typ = recordDelta
 		}
 		e.record(typ, p.code)
-		return e.err == nil
-	})
+		if e.err != nil {
+			return
+		}
+	}
 }
 
 // writeRetention writes the records that come between a group's record and its points.
@@ -531,7 +533,7 @@ func (b *builder) point(p point, delta bool) error {
 	}
 
 	packs, err := chain.Packs([]byte(p.commit))
-	if last, ok := b.g.tree.Max(); !delta {
+	if last, ok := b.g.tree.Back(); !delta {
 		_, err = chain.DecodeCommit([]byte(p.commit))
 	} else if !chain.IsDelta(p.commit) || !ok || !packedLess(last, packedPoint{timeline: p.timeline, end: p.end}) {
 		err = errors.New("the commit is not a delta, or its base is missing")
@@ -562,7 +564,7 @@ func (b *builder) finish() {
 	if b.g == nil {
 		return
 	}
-	if p, ok := b.g.tree.Max(); ok {
+	if p, ok := b.g.tree.Back(); ok {
 		e := b.g.entry(p)
 		b.g.head, b.g.headTime = e.Point, e.Time
 		b.g.newest = newest{p, e.Data, e.Point.Digest}

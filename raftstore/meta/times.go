@@ -129,12 +129,11 @@ func (ps *Points) dropShifts() {
 		return
 	}
 	var used []shift
-	ps.tree.Scan(func(p packedPoint) bool {
+	for p := range ps.tree.All() {
 		if i := ps.shiftIndex(p.number()); i >= 0 {
 			used = append(used, ps.shifts[i])
 		}
-		return true
-	})
+	}
 	ps.shifts = slices.Compact(used)
 }
 
@@ -151,16 +150,12 @@ func (s *State) nextTime(g *group, sealed int64) int64 {
 // rule reaches. If all points are named, it returns the head's time. The result is in Unix
 // nanoseconds, or 0 if there is no point.
 func (ps *Points) Oldest() int64 {
-	at := ps.headTime
-	ps.tree.Scan(func(p packedPoint) bool {
-		if p.hidden || ps.names[p.number()] != "" || ps.IsAssembled(p.number()) {
-			return true
+	for p := range ps.tree.All() {
+		if !p.hidden && ps.names[p.number()] == "" && !ps.IsAssembled(p.number()) {
+			return ps.unpack(p).time
 		}
-		start := ps.unpack(p)
-		at = start.time
-		return false
-	})
-	return at
+	}
+	return ps.headTime
 }
 
 // FirstWrite bounds the time at which the first write after the previous point arrived. The times
