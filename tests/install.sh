@@ -1,12 +1,13 @@
 #!/bin/sh
 # Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the npm packages of
 # tests/browser/package-lock.json. Does nothing when all are present. The installers' output is kept in build/install.log,
-# and is shown after a failure.
+# and is shown after a failure. Node.js is not installed, because Debian's release is too old.
 set -eu
 tests=$(cd "$(dirname "$0")" && pwd)
 log=${tests%/*}/build/install.log
 list=${1:-$tests/packages.txt}
 arguments=$*
+node_min=26 # as under "engines" in tests/browser/package.json
 
 # unavailable reports that something cannot be installed. The tests skip what they cannot run, but another list is required.
 unavailable() {
@@ -23,7 +24,23 @@ logged() {
 	return 1
 }
 
-# A package counts as installed if a program of that name exists. For example, other builds of node include npm.
+# check_node succeeds if the browser tests can use the Node.js on the path. Otherwise, it says why they cannot.
+check_node() {
+	if ! version=$(node --version 2>/dev/null); then
+		problem="node is not on the PATH"
+	elif major=${version%%.*} && [ "${major#v}" -lt "$node_min" ]; then
+		problem="$(command -v node) is $version"
+	elif ! command -v npm >/dev/null; then
+		problem="npm is not on the PATH"
+	else
+		return 0
+	fi
+	echo "tests/install.sh: the browser tests cannot run. They need Node.js $node_min or newer with npm, but $problem." >&2
+	echo "Install Node.js from https://nodejs.org/en/download, and run tests/install.sh again with it on the PATH." >&2
+	return 1
+}
+
+# A package counts as installed if a program of that name exists, because it may come from another source.
 missing=
 count=0
 if command -v dpkg-query >/dev/null; then
@@ -45,8 +62,7 @@ fi
 
 what=${missing:+the missing Debian packages ($count)}
 npm=
-will_have_npm=$missing$(command -v npm || true)
-if [ -z "$arguments" ] && [ -n "$will_have_npm" ] && ! cmp -s "$tests/browser/package-lock.json" "$tests/browser/node_modules/.lock"; then
+if [ -z "$arguments" ] && check_node && ! cmp -s "$tests/browser/package-lock.json" "$tests/browser/node_modules/.lock"; then
 	npm=yes
 	what="${what:+$what and }the npm packages of the browser tests"
 fi

@@ -34,12 +34,12 @@ jobs:
     env:
       FULL_TIER: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     steps:
-      # Without git, the checkout would download an archive that has no history.
+      # Without git, the checkout would download an archive that has no history. Node.js needs libatomic1 and libstdc++6.
       - name: Install the build tools
         run: |
           chmod 1777 /tmp
           apt-get update -q
-          apt-get install -q -y --no-install-recommends ca-certificates git make gcc libc6-dev
+          apt-get install -q -y --no-install-recommends ca-certificates git make gcc libc6-dev libatomic1 libstdc++6
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
 
       - uses: actions/checkout@v7
@@ -50,6 +50,10 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod # its toolchain line
+
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
 
       - name: Run the quick and extra tiers, and boot the appliance
         if: env.FULL_TIER != 'true'

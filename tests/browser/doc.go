@@ -11,6 +11,6 @@
 //
 // client/ has a TypeScript program that uses a client generated from the OpenAPI document.
 //
-// node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the
-// packages of package-lock.json. No browser is downloaded.
+// The tests need Node.js 26 or newer on the path, and Debian's chromium. tests/install.sh installs
+// the packages of package-lock.json with `npm ci`. No browser is downloaded.
 package browser

@@ -49,6 +49,7 @@ func TestInstallerPrintsOneLine(t *testing.T) {
 	output, log, err := runInstaller(t, map[string]string{
 		"dpkg-query": "exit 1",
 		"apt-get":    `echo "apt-get $*"`,
+		"node":       "echo v26.0.0",
 		"npm":        "echo added",
 	})
 	if err != nil || strings.Count(output, "\n") != 1 {
@@ -56,6 +57,25 @@ func TestInstallerPrintsOneLine(t *testing.T) {
 	}
 	if !strings.Contains(log, "first second\nadded\n") {
 		t.Errorf("the log lacks the output of the installation:\n%s", log)
+	}
+}
+
+func TestInstallerReportsAnUnusableNode(t *testing.T) {
+	for want, scripts := range map[string]map[string]string{
+		"node is not on the PATH": {"npm": "echo added"},
+		"node is v18.20.4":        {"npm": "echo added", "node": "echo v18.20.4"},
+		"npm is not on the PATH":  {"node": "echo v26.0.0"},
+	} {
+		scripts["dpkg-query"] = "exit 1"
+		scripts["apt-get"] = `echo "apt-get $*"`
+
+		output, log, err := runInstaller(t, scripts)
+		if err != nil || !strings.Contains(output, "Node.js 26 or newer") || !strings.Contains(output, want) {
+			t.Errorf("the installer has printed %q (%v), want a warning that %s", output, err, want)
+		}
+		if !strings.HasSuffix(log, "first second\n") {
+			t.Errorf("%s: want only the Debian packages to be installed:\n%s", want, log)
+		}
 	}
 }
 
