@@ -120,7 +120,7 @@ const EndFstabLine = `[ ! -s /etc/fstab ] || [ -z "$(tail -c 1 /etc/fstab)" ] ||
 // and its format ignores indentation. A here-document would not end if it were pasted with the
 // indentation of the printed steps.
 func writeFile(path, content string) []string {
-	dir := path[:strings.LastIndex(path, "/")]
+	dir, _, _ := strings.CutLast(path, "/")
 	return slices.Concat(
 		[]string{"mkdir -p " + dir, `printf '%s\n' > ` + path + " '"},
 		strings.Split("  "+strings.ReplaceAll(content, "\n", "\n  "), "\n"),

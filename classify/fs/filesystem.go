@@ -1,8 +1,8 @@
 package fs
 
 import (
-	"fmt"
 	"time"
+	"uuid"
 
 	"github.com/weirstor/weir/target"
 )
@@ -92,6 +92,4 @@ type Inode struct {
 const MaxRuns = 1 << 20
 
 // UUID formats the first 16 bytes of b in the standard text form of a UUID.
-func UUID(b []byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
-}
+func UUID(b []byte) string { return uuid.UUID(b).String() }

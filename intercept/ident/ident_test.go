@@ -26,7 +26,10 @@ func TestParseUUID(t *testing.T) {
 		t.Errorf("%s is not a version 4 UUID", u)
 	}
 
-	for _, bad := range []string{"", "x", u.String()[1:], u.String() + "0", "gggggggg-0000-4000-8000-000000000000"} {
+	for _, bad := range []string{
+		"", "x", u.String()[1:], u.String() + "0", "gggggggg-0000-4000-8000-000000000000",
+		"{" + u.String() + "}", "urn:uuid:" + u.String(), "f81d4fae7dec11d0a76500a0c91e6bf6",
+	} {
 		if _, err := ParseUUID(bad); err == nil {
 			t.Errorf("%q accepted", bad)
 		}

@@ -1,22 +1,15 @@
 package ident
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"fmt"
+	"uuid"
 )
 
 // UUID is a random (version 4) UUID of RFC 9562, section 5.4. The zero UUID means "none".
 type UUID [16]byte
 
 // NewUUID returns a fresh random UUID.
-func NewUUID() UUID {
-	var u UUID
-	_, _ = rand.Read(u[:]) // never fails: crypto/rand ends the process instead
-	u[6] = u[6]&0x0f | 0x40
-	u[8] = u[8]&0x3f | 0x80
-	return u
-}
+func NewUUID() UUID { return UUID(uuid.NewV4()) }
 
 // ownNames is the UUID version of the volume IDs for which HasUniqueNames is true. Version 8 is
 // reserved for custom use (RFC 9562, section 5.8).
@@ -38,22 +31,17 @@ func (u UUID) HasUniqueNames() bool { return u[6]>>4 == ownNames }
 func (u UUID) IsZero() bool { return u == UUID{} }
 
 // String returns the canonical 36-character form.
-func (u UUID) String() string {
-	h := hex.EncodeToString(u[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
-}
+func (u UUID) String() string { return uuid.UUID(u).String() }
 
-// ParseUUID reads the canonical form.
+// ParseUUID reads the canonical form. It rejects the other forms that uuid.Parse accepts, because
+// a name may consist of 32 hexadecimal digits.
 func ParseUUID(s string) (UUID, error) {
-	var u UUID
-	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
+	const canonicalLength = 36
+	u, err := uuid.Parse(s)
+	if err != nil || len(s) != canonicalLength {
 		return UUID{}, fmt.Errorf("%q is not a UUID", s)
 	}
-	h := s[:8] + s[9:13] + s[14:18] + s[19:23] + s[24:]
-	if _, err := hex.Decode(u[:], []byte(h)); err != nil {
-		return UUID{}, fmt.Errorf("%q is not a UUID: %w", s, err)
-	}
-	return u, nil
+	return UUID(u), nil
 }
 
 // MarshalText implements encoding.TextMarshaler.

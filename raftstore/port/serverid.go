@@ -52,9 +52,9 @@ func NodeName(m raft.Server) string {
 // splitTarget splits an address of the form [ID@]HOST:PORT, as returned by a
 // raft.ServerAddressProvider. server is "" if any server may answer.
 func splitTarget(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
-	i := strings.LastIndexByte(string(address), '@')
-	if i < 0 {
+	id, hostPort, found := strings.CutLast(string(address), "@")
+	if !found {
 		return "", string(address)
 	}
-	return raft.ServerID(address[:i]), string(address[i+1:])
+	return raft.ServerID(id), hostPort
 }

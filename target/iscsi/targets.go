@@ -42,15 +42,15 @@ func WithGeneration(iqn string, generation int) string {
 
 // CutGeneration is the inverse of WithGeneration.
 func CutGeneration(name string) (iqn string, generation int) {
-	i := strings.LastIndex(name, GenerationMark)
-	if i < 0 {
+	iqn, digits, found := strings.CutLast(name, GenerationMark)
+	if !found {
 		return name, 0
 	}
-	n, err := strconv.ParseUint(name[i+len(GenerationMark):], 10, 31)
-	if err != nil || WithGeneration(name[:i], int(n)) != name {
+	n, err := strconv.ParseUint(digits, 10, 31)
+	if err != nil || WithGeneration(iqn, int(n)) != name {
 		return name, 0
 	}
-	return name[:i], int(n)
+	return iqn, int(n)
 }
 
 // Targets provides the volumes that a Server serves. Its methods are called concurrently.

@@ -51,8 +51,8 @@ func measureCodec(ctx context.Context) (table string, err error) {
 
 		name, sensitivity := "64 MiB of scattered 4 KiB changes", m[2]
 		if m[1] == "Encode" {
-			at := strings.LastIndex(m[2], "/")
-			name, sensitivity = strings.ReplaceAll(m[2][:at], "_", " "), m[2][at+1:]
+			name, sensitivity, _ = strings.CutLast(m[2], "/")
+			name = strings.ReplaceAll(name, "_", " ")
 		}
 
 		if rows[name] == nil {

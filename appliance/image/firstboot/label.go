@@ -3,12 +3,12 @@ package firstboot
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"uuid"
 )
 
 // labelled returns the devices whose file system has one of the labels. It reads the labels itself,
@@ -98,8 +98,7 @@ func extID(dev string) string {
 	if _, err := f.ReadAt(b[:], 1024); err != nil || binary.LittleEndian.Uint16(b[0x38:]) != 0xEF53 {
 		return ""
 	}
-	u := b[0x68:0x78]
-	return fmt.Sprintf("%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
+	return uuid.UUID(b[0x68:0x78]).String()
 }
 
 // extBytes returns the size of an ext4 file system, or 0 if there is none. It uses the superblock's

@@ -151,11 +151,11 @@ func (m *Machine) stopRoles(ctx context.Context, roles ...string) (err error) {
 func (m *Machine) exitMessage(ctx context.Context, role string) string {
 	const errorPrefix, logPrefix = "\nweir: ", "\ntime="
 	output := "\n" + m.Output(ctx, service.Role(role).Unit())
-	i := strings.LastIndex(output, errorPrefix)
-	if i < 0 {
+	_, last, found := strings.CutLast(output, errorPrefix)
+	if !found {
 		return ""
 	}
-	message, _, _ := strings.Cut(output[i+len(errorPrefix):], logPrefix)
+	message, _, _ := strings.Cut(last, logPrefix)
 	cause, _, _ := strings.Cut(message, "\n ") // indented lines are advice for a shell
 	return strings.TrimSpace(cause)
 }

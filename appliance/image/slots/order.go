@@ -24,8 +24,6 @@ func newest(a, b string) string {
 // splitRevision splits a version at its last hyphen. Unlike debversion.Parse, it accepts a version
 // that starts with a letter, as an update file may have.
 func splitRevision(v string) debversion.Version {
-	if i := strings.LastIndexByte(v, '-'); i >= 0 {
-		return debversion.Version{Version: v[:i], Revision: v[i+1:]}
-	}
-	return debversion.Version{Version: v}
+	version, revision, _ := strings.CutLast(v, "-")
+	return debversion.Version{Version: version, Revision: revision}
 }

@@ -105,10 +105,10 @@ func statOf(pid int) processStat {
 	const state, start = 0, 19 // indexes of the fields after the name
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, text, _ := strings.Cut(string(b), "(")
-	end := strings.LastIndexByte(text, ')')
-	fields := strings.Fields(text[end+1:])
-	if end < 0 || len(fields) <= start {
+	name, rest, _ := strings.CutLast(text, ")")
+	fields := strings.Fields(rest)
+	if len(fields) <= start {
 		return processStat{}
 	}
-	return processStat{name: text[:end], start: fields[start], zombie: fields[state] == "Z"}
+	return processStat{name: name, start: fields[start], zombie: fields[state] == "Z"}
 }

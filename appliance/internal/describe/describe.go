@@ -53,8 +53,8 @@ func Cluster(st *rpc.StatusReply) api.Cluster {
 
 // plainError strips gRPC's wrapping from the text of a connection error between nodes.
 func plainError(text string) string {
-	if i := strings.LastIndex(text, "desc = "); i >= 0 {
-		text = strings.Trim(text[i+len("desc = "):], `"`)
+	if _, description, found := strings.CutLast(text, "desc = "); found {
+		text = strings.Trim(description, `"`)
 	}
 	return strings.TrimPrefix(text, "transport: Error while dialing: ")
 }

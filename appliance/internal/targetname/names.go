@@ -82,8 +82,8 @@ func Parse(iqn string) (name, mark string, ok bool) {
 	}
 
 	name, of, isPart := strings.Cut(strings.Replace(strings.ToLower(rest), pointMark, "@", 1), "@")
-	if i := strings.LastIndexByte(name, ':'); i > 0 && isMark(name[i+1:]) {
-		name, mark = name[:i], name[i+1:]
+	if before, last, found := strings.CutLast(name, ":"); found && before != "" && isMark(last) {
+		name, mark = before, last
 	}
 
 	name = strings.ReplaceAll(name, ":", "_")

@@ -3,6 +3,7 @@ package virt
 import (
 	"encoding/hex"
 	"fmt"
+	"uuid"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -17,9 +18,7 @@ func ParseUUID(text string) (libvirt.UUID, error) {
 }
 
 // FormatUUID returns a UUID with hyphens, as libvirt writes it.
-func FormatUUID(id libvirt.UUID) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
-}
+func FormatUUID(id libvirt.UUID) string { return uuid.UUID(id).String() }
 
 // VolumePath returns the path of a volume in a storage pool, which must be active.
 func VolumePath(l *libvirt.Libvirt, poolName, volumeName string) (string, error) {

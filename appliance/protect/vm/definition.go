@@ -2,9 +2,9 @@ package vm
 
 import (
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
@@ -83,7 +83,7 @@ func plainDefinition(machine string, inv inventory) machinedef.Definition {
 		def.Firmware = api.FirmwareUEFI
 	}
 	if id, err := hex.DecodeString(inv.Identity); err == nil && len(id) == 16 {
-		def.UUID = fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+		def.UUID = uuid.UUID(id).String()
 	}
 
 	for _, d := range inv.Disks {
