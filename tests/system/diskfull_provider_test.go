@@ -124,6 +124,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 				t.Fatalf("the node has ended\n%s", c.nodes["p1"].LogTail())
 			}
 
+			stuckAt := c.group(t, ctx).Committed.End
 			h.free()
 			if round == 1 {
 				var err error
@@ -134,8 +135,8 @@ func TestFullDiskOfProvider(t *testing.T) {
 			}
 
 			testenv.Eventually(t, "with space again points are committed", func() error {
-				if g := c.group(t, ctx); g.LagSeconds > 2 {
-					return fmt.Errorf("%.1f s behind: %s", g.LagSeconds, g.Error)
+				if g := c.group(t, ctx); g.Committed.End <= stuckAt || g.Error != "" {
+					return fmt.Errorf("at point %d, %.1f s behind: %s", g.Committed.End, g.LagSeconds, g.Error)
 				}
 				return nil
 			})
