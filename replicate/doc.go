@@ -22,7 +22,7 @@
 //	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
 //
 // Restore and IncrementalRestore copy data in the other direction, from the provider to the
-// gateway, with replicate/blocksync.
+// gateway, with replicate/blocksync and replicate/readahead.
 //
 // The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The
 // ledger is the write path's durable record of the last committed point and of a commit that may
