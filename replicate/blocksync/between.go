@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/target"
@@ -50,20 +48,19 @@ func (s *Source) Prefetch(ctx context.Context, d *Difference, limit int64, store
 		return nil
 	}
 
-	workers, working := errgroup.WithContext(ctx)
-	workers.SetLimit(batchesInFlight)
-
+	fetchers, fetching := s.newPipeline(ctx)
 	for blocks := range batches(&d.data, readBlocks) {
-		if limit -= sizeOf(blocks, s.size); limit < 0 || working.Err() != nil {
+		limit -= sizeOf(blocks, s.size)
+		batch := func() error {
+			_, err := s.writeData(fetching, dst, blocks)
+			return err
+		}
+		if limit < 0 || !fetchers.start(fetching, batch) {
 			break
 		}
-		workers.Go(func() error {
-			_, err := s.writeData(working, dst, blocks)
-			return err
-		})
 	}
 
-	if err := workers.Wait(); err != nil {
+	if err := fetchers.workers.Wait(); err != nil {
 		return nil, err
 	}
 	return ranges.Union(lost), ctx.Err()

@@ -14,10 +14,6 @@ const (
 	// The time of compression fades over this many blocks of fast replies, so that it is measured
 	// again now and then.
 	fadingBlocks = 256 * readBlocks
-
-	// slowBatch is the time on the link from which more than batchesInFlight would only bring
-	// callTimeout closer.
-	slowBatch = 10 * time.Second
 )
 
 // bottleneck finds out whether the link or the node's processor limits a transfer. Concurrent
@@ -52,18 +48,4 @@ func (b *bottleneck) isProcessor() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.blocks >= measuredBlocks && b.link < b.compress
-}
-
-// window is the sum of the weights of the batches that are being fetched or written.
-const window = 2 * batchesInFlight
-
-// batchWeight returns the share of a batch in the window. A link with a long delay stays full only
-// if some batches cross it while others are compressed or written.
-func (b *bottleneck) batchWeight() int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.blocks < measuredBlocks || b.link*readBlocks > slowBatch.Seconds() {
-		return window / batchesInFlight
-	}
-	return 1
 }

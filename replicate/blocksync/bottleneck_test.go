@@ -21,11 +21,10 @@ func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int)
 		<-resource
 	}
 
-	cores, link, inFlight, fast := make(chan struct{}, 2), make(chan struct{}, 1), semaphore.NewWeighted(window), 0
+	cores, link, inFlight, fast := make(chan struct{}, 2), make(chan struct{}, 1), semaphore.NewWeighted(8), 0
 	var calls sync.WaitGroup
 	for range batches {
-		weight := b.batchWeight()
-		if err := inFlight.Acquire(t.Context(), weight); err != nil {
+		if err := inFlight.Acquire(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 
@@ -35,7 +34,7 @@ func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int)
 		}
 
 		calls.Go(func() {
-			defer inFlight.Release(weight)
+			defer inFlight.Release(1)
 			if !reply.Fast {
 				use(cores, 80*time.Millisecond)
 				reply.CompressUs = time.Since(began).Microseconds()
@@ -59,9 +58,6 @@ func TestCompressionFollowsTheBottleneck(t *testing.T) {
 			if fast := simulate(t, &b, time.Duration(c.megabits)); fast < c.least || fast > c.most {
 				t.Errorf("%d %% of the replies are fast, want %+v", fast, c)
 			}
-		}
-		if n := window / b.batchWeight(); n != batchesInFlight {
-			t.Errorf("%d batches share a very slow link", n)
 		}
 	})
 }

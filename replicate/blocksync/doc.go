@@ -6,7 +6,8 @@
 // blocks from coarse to fine, and divides only the spans that differ. The last step compares two
 // bytes of each block's leaf, and checks the blocks that seem equal with another sum. The differing
 // blocks are then fetched in large batches, which are compressed as a whole. If that takes longer
-// than the link, the node sends its stored frames instead.
+// than the link, the node sends its stored frames instead. Package readahead decides how many
+// batches are in flight.
 //
 // The result does not depend on these short hashes: the equal and the fetched blocks together must
 // have the state hash of the point.

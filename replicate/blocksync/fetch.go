@@ -27,8 +27,8 @@ func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 	defer buf.release()
 
 	for blocks := range slices.Chunk(sequence(off/leaf.BlockSize, blockdiff.Blocks(off+int64(len(p)))), readBlocks) {
-		data, err := s.content(ctx, buf, blocks)
-		if err != nil {
+		data := buf[:len(blocks)*leaf.BlockSize]
+		if err := s.ReadBlocks(ctx, data, blocks); err != nil {
 			return err
 		}
 		n := copy(p, data[off%leaf.BlockSize:])
@@ -38,30 +38,31 @@ func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 	return nil
 }
 
-// NewProviderClient returns a client whose ReadPoint is compressed on the link.
-func NewProviderClient(conn grpc.ClientConnInterface) rpc.ProviderClient {
-	return compressedReads{rpc.NewProviderClient(conn), conn}
-}
-
-type compressedReads struct {
+// RemoteClient is a client for a provider at another site. Its ReadPoint is compressed on the link.
+type RemoteClient struct {
 	rpc.ProviderClient
 	conn grpc.ClientConnInterface
 }
 
-func (c compressedReads) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest, _ ...grpc.CallOption) (*rpc.ReadPointReply, error) {
+// NewProviderClient returns a RemoteClient.
+func NewProviderClient(conn grpc.ClientConnInterface) rpc.ProviderClient {
+	return RemoteClient{rpc.NewProviderClient(conn), conn}
+}
+
+// Source returns a volume of the given size at a point, for reads that no state hash verifies.
+func (c RemoteClient) Source(point *rpc.Point, volume ident.VolumeID, size int64) *Source {
+	return &Source{conn: c.conn, point: point, volume: volume, size: size, coding: compressed}
+}
+
+// ReadPoint implements rpc.ProviderClient.
+func (c RemoteClient) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest, _ ...grpc.CallOption) (*rpc.ReadPointReply, error) {
 	id, err := rpc.ToUUID(r.GetVolume())
 	if err != nil {
 		return nil, err
 	}
 
 	// The size of the volume is unknown, but only has to cover the read.
-	s := &Source{
-		conn:   c.conn,
-		point:  r.GetPoint(),
-		volume: ident.VolumeID{UUID: id},
-		size:   r.GetOffset() + int64(r.GetLength()),
-	}
-
+	s := c.Source(r.GetPoint(), ident.VolumeID{UUID: id}, r.GetOffset()+int64(r.GetLength()))
 	data := make([]byte, r.GetLength())
 	return &rpc.ReadPointReply{Data: data}, s.ReadAt(ctx, data, r.GetOffset())
 }
@@ -92,34 +93,30 @@ func sizeOf(blocks []int64, size int64) (n int64) {
 	return n
 }
 
-// content returns at most readBlocks blocks, one after another in buf. It fetches only those that
-// s.near lacks.
-func (s *Source) content(ctx context.Context, buf *batchBuffer, blocks []int64) ([]byte, error) {
+// ReadBlocks implements readahead.Source. It fetches only the blocks that the source's local content
+// lacks.
+func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) error {
 	if s.near == nil {
-		return s.fetch(ctx, buf, blocks)
+		return s.fetch(ctx, data, blocks)
 	}
 
-	data := buf[:len(blocks)*leaf.BlockSize]
 	clear(data)
 	for at, x := range pieces(blocks, s.size) {
 		_ = s.near.ReadAt(data[at:][:x.Len], x.Off) // the hashes show what is usable
 	}
 
 	if leaf.IsZero(data) {
-		return s.fetch(ctx, buf, blocks)
+		return s.fetch(ctx, data, blocks)
 	}
 
 	missing, zero, err := s.differing(ctx, blocks, appendLeaves(nil, data))
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	other := newBatchBuffer()
-	defer other.release()
-
-	fetched, err := s.fetch(ctx, other, missing)
-	if err != nil {
-		return nil, err
+	fetched := make([]byte, len(missing)*leaf.BlockSize)
+	if err := s.fetch(ctx, fetched, missing); err != nil {
+		return err
 	}
 
 	s.reused.Add(sizeOf(blocks, s.size) - sizeOf(missing, s.size))
@@ -136,31 +133,43 @@ func (s *Source) content(ctx context.Context, buf *batchBuffer, blocks []int64) 
 		clear(place(b))
 	}
 
-	return data, nil
+	return nil
 }
 
-func (s *Source) fetch(ctx context.Context, buf *batchBuffer, blocks []int64) ([]byte, error) {
-	if len(blocks) == 0 {
-		return nil, nil
+// fetch fills data with blocks from the provider.
+func (s *Source) fetch(ctx context.Context, data []byte, blocks []int64) error {
+	if s.coding == uncompressed {
+		return s.fetchUncompressed(ctx, data, blocks)
 	}
-	data := buf[:len(blocks)*leaf.BlockSize]
+
 	for done := 0; done < len(blocks); {
 		part := blocks[done:min(len(blocks), done+blocksPerRead(s.conn))]
 		into := data[done*leaf.BlockSize:][:len(part)*leaf.BlockSize]
-		if err := s.fetchInto(ctx, into, part, s.bottleneck.isProcessor()); err != nil {
-			return data, err
+		if err := s.fetchInto(ctx, into, part, s.coding == adaptive && s.bottleneck.isProcessor()); err != nil {
+			return err
 		}
 		done += len(part)
 	}
-	return data, nil
+	return nil
+}
+
+func (s *Source) fetchUncompressed(ctx context.Context, data []byte, blocks []int64) error {
+	node := Server{Points: remotePoints{rpc.NewProviderClient(s.conn)}}
+	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Size: s.size}
+	content, err := node.readRuns(ctx, request, runsOf(blocks))
+	if err != nil {
+		return err
+	}
+
+	copy(data, content)
+	s.fetched.Add(sizeOf(blocks, s.size))
+	s.received.Add(int64(len(content)))
+	return nil
 }
 
 // blocksPerRead returns readBlocks, or fewer while a bandwidth limit applies to conn.
 func blocksPerRead(conn grpc.ClientConnInterface) int {
-	switch c := conn.(type) {
-	case timeoutConn:
-		return blocksPerRead(c.ClientConnInterface)
-	case *rpc.Client:
+	if c, ok := underlying(conn).(*rpc.Client); ok {
 		return cmp.Or(int(c.ReadBytesMax()/leaf.BlockSize), readBlocks)
 	}
 	return readBlocks

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -31,10 +32,20 @@ type Source struct {
 	size   int64
 	state  leaf.State
 	near   Reader
+	coding coding
 
 	received, fetched, reused atomic.Int64
 	bottleneck                bottleneck
 }
+
+// coding says how a Source asks for blocks.
+type coding int
+
+const (
+	adaptive     coding = iota // compressed, or as stored frames, which only the state hash verifies
+	compressed                 // the node has decoded and checked every block
+	uncompressed               // likewise, for a node on this computer
+)
 
 // SourceAt returns the source for the volume v at a point. Its calls wait for the provider until
 // their context ends. near may be nil. Otherwise, its blocks are used instead of the provider's
@@ -70,7 +81,30 @@ func (s *Source) WithTimeout(limit time.Duration) *Source {
 		size:   s.size,
 		state:  s.state,
 		near:   s.near,
+		coding: s.coding,
 	}
+}
+
+// DisableCompression suits a source whose node is on this computer. Call it before the first read.
+func (s *Source) DisableCompression() { s.coding = uncompressed }
+
+// privatePoolBytes is the memory for a transfer over a connection that no daemon shares.
+const privatePoolBytes = 64 << 20
+
+// Pool returns the memory for reading from the source.
+func (s *Source) Pool() *readahead.Pool {
+	if shared, ok := underlying(s.conn).(interface{ ReadPool() *readahead.Pool }); ok && shared.ReadPool() != nil {
+		return shared.ReadPool()
+	}
+	return readahead.NewPool(privatePoolBytes, func() time.Duration { return 0 })
+}
+
+// underlying returns a connection without its timeouts.
+func underlying(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
+	if c, ok := conn.(timeoutConn); ok {
+		return underlying(c.ClientConnInterface)
+	}
+	return conn
 }
 
 type timeoutConn struct {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -64,23 +64,19 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 		}
 	}
 
-	writers, writing := errgroup.WithContext(ctx)
-	inFlight := semaphore.NewWeighted(window)
+	writers, writing := s.newPipeline(ctx)
 	start := func(set *roaring64.Bitmap, write func(context.Context, Destination, []int64) (leaf.State, error)) {
 		for blocks := range batches(set, readBlocks) {
-			weight := s.bottleneck.batchWeight()
-			if inFlight.Acquire(writing, weight) != nil {
-				return
-			}
-
-			writers.Go(func() error {
-				defer inFlight.Release(weight)
+			started := writers.start(writing, func() error {
 				part, err := write(writing, dst, blocks)
 				if err == nil {
 					finished(part, sizeOf(blocks, dst.Size))
 				}
 				return err
 			})
+			if !started {
+				return
+			}
 		}
 	}
 
@@ -89,10 +85,36 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 		start(&d.zero, writeZeroes)
 		start(&d.data, s.writeData)
 	})
-	if err = cmp.Or(writers.Wait(), err, ctx.Err()); err == nil && state != s.state {
+	if err = cmp.Or(writers.workers.Wait(), err, ctx.Err()); err == nil && state != s.state {
 		return fmt.Errorf("%w: found %v, want %v", ErrMismatch, state, s.state)
 	}
 	return err
+}
+
+// pipeline fetches and stores as many batches at a time as the line needs.
+type pipeline struct {
+	window  *readahead.Window
+	workers *errgroup.Group
+}
+
+// newPipeline also returns a context that ends when a batch fails.
+func (s *Source) newPipeline(ctx context.Context) (pipeline, context.Context) {
+	workers, ctx := errgroup.WithContext(ctx)
+	return pipeline{s.Pool().NewWindow(s.Received), workers}, ctx
+}
+
+// start waits until the window admits a batch, and starts it. It returns false if ctx ends first.
+func (p pipeline) start(ctx context.Context, batch func() error) bool {
+	release, err := p.window.Acquire(ctx, RangeBytesMax) // even a short batch takes a whole buffer
+	if err != nil {
+		return false
+	}
+
+	p.workers.Go(func() error {
+		defer release()
+		return batch()
+	})
+	return true
 }
 
 func writeZeroes(_ context.Context, dst Destination, blocks []int64) (state leaf.State, err error) {
@@ -107,7 +129,8 @@ func writeZeroes(_ context.Context, dst Destination, blocks []int64) (state leaf
 // writeData returns the share of the blocks in the state hash.
 func (s *Source) writeData(ctx context.Context, dst Destination, blocks []int64) (state leaf.State, err error) {
 	buf := newBatchBuffer()
-	data, err := s.content(ctx, buf, blocks)
+	data := buf[:len(blocks)*leaf.BlockSize]
+	err = s.ReadBlocks(ctx, data, blocks)
 	if errors.Is(err, rpc.ErrDamaged) && dst.Lost != nil {
 		buf.release() // or each level of the bisection would hold one
 		return s.salvage(ctx, dst, blocks)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/replicate/fair"
+	"github.com/weirstor/weir/replicate/readahead"
 )
 
 // roundTripMax bounds the round trip for which timeouts are extended.
@@ -25,6 +26,10 @@ type Line struct {
 	// Limit is the gateway's limit. It applies to the Traffics that have it as their Common, and to
 	// the reads of Clients without a Traffic, except with a node on this computer.
 	Limit Limit
+
+	// Reads is the memory for the reads of recovery points. It may be nil, and must be set before the
+	// first call.
+	Reads *readahead.Pool
 
 	link     fair.Link     // lets the connections for important data overtake the others
 	received atomic.Uint64 // bytes, for all Traffics

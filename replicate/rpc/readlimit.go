@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/replicate/readahead"
 )
 
 // A Limit paces the reads of recovery points by delaying their requests, and never their replies.
@@ -82,6 +84,9 @@ func (c *Client) ReadBytesMax() int64 {
 	defer limit.mu.Unlock()
 	return limit.readSliceLocked()
 }
+
+// ReadPool returns the Reads of the client's Line.
+func (c *Client) ReadPool() *readahead.Pool { return c.opt.Line.Reads }
 
 // paceRead waits until the limit allows a call, or until ctx ends. The caller must then pass the
 // size of the reply to settle.

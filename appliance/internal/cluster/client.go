@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -68,7 +69,9 @@ type Client struct {
 
 // New returns a client that is not connected until Start.
 func New(p *daemon.Process) *Client {
-	return &Client{proc: p}
+	c := &Client{proc: p}
+	c.Line.Reads = readahead.NewPool(p.Memory.Reads, c.Line.RoundTrip)
+	return c
 }
 
 // Reporter supplies what a gateway reports about itself.
@@ -99,6 +102,7 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 		return c.Conn.Close()
 	})
 
+	c.proc.Closers.Add("read-ahead", c.Line.Reads.Close)
 	c.proc.Closers.Run("view of the cluster", c.watch)
 	return nil
 }

@@ -17,6 +17,9 @@ const (
 	nodeMemoryMin    = 256 << 20
 )
 
+// readsMemoryMax is enough for three transfers with the largest window.
+const readsMemoryMax = 256 << 20
+
 // Memory is the memory setting divided into budgets, in bytes. The budgets add up to three quarters
 // of the total. The rest covers uncollected garbage, the overhead of each group and connection, and
 // the program itself.
@@ -27,6 +30,9 @@ type Memory struct {
 
 	// Imports is taken from the last quarter, and only while imports run.
 	Imports int64
+
+	// Reads is taken from the last quarter too, and only while recovery points are read.
+	Reads int64
 }
 
 // divideMemory computes the budgets. The default total is a quarter of the machine's memory,
@@ -43,6 +49,7 @@ func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, erro
 		return m, cfg.At("memory", fmt.Errorf("%w: memory is %v, and the %s needs at least %v", api.ErrInvalid, cfg.Memory, role.Words(), config.Size(least)))
 	}
 
+	m.Reads = min(m.Total/16, readsMemoryMax)
 	gateway := m.Total
 	switch role {
 	case api.RoleProvider:
