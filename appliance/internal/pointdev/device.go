@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
@@ -42,13 +44,39 @@ type Device struct {
 	reads context.Context // ends the calls to the cluster that are made for a command
 
 	local  *replica.LocalReader // nil unless UseNode was called
-	source *blocksync.Source    // nil unless UseSource was called
+	source *blocksync.Source    // nil: reads are single calls, without a cache
+
+	// cache returns the reader of source, or nil. The first read creates it, when the device is set up.
+	cache func() *readahead.Reader
 }
 
 // New returns the device for a volume of the given size and block size at a point. name appears in
 // errors.
 func New(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *Device {
-	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize, reads: context.Background()}
+	d := &Device{
+		calls:     calls,
+		Name:      name,
+		Point:     point,
+		Volume:    volume,
+		size:      size,
+		blockSize: blockSize,
+		reads:     context.Background(),
+	}
+	if remote, ok := calls.(blocksync.RemoteClient); ok {
+		d.source = remote.Source(point, volume, size)
+	}
+	d.cache = sync.OnceValue(d.newCache)
+	return d
+}
+
+func (d *Device) newCache() *readahead.Reader {
+	switch {
+	case d.source == nil:
+		return nil
+	case d.phase != nil:
+		return d.source.Pool().HostReader(d.ID(), d.source, d.size)
+	}
+	return d.source.Pool().NewReader(d.reads, d.source, d.size)
 }
 
 // UseNode makes reads try the provider node of this process first, without a call to the cluster. n
@@ -59,8 +87,19 @@ func (d *Device) UseNode(n *raftstore.Node) {
 	}
 }
 
-// UseSource makes reads go through s, which suits large reads over a slow link.
-func (d *Device) UseSource(s *blocksync.Source) { d.source = s }
+// UseSource makes reads go through s, and read ahead. Call it before any read or list of extents
+// that is to use s.
+func (d *Device) UseSource(s *blocksync.Source) {
+	d.source = s
+	d.cache = sync.OnceValue(d.newCache)
+}
+
+// EndReadAhead stops the requests that a command's device has made in advance, and waits for them.
+func (d *Device) EndReadAhead() {
+	if cache := d.cache(); cache != nil {
+		cache.Close()
+	}
+}
 
 // EndReadsWith makes reads fail when ctx ends. It has no effect on those of hosts.
 func (d *Device) EndReadsWith(ctx context.Context) { d.reads = ctx }
@@ -103,20 +142,52 @@ func (d *Device) readStored(p []byte, off int64) error {
 	if d.local.TryRead(p, off) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(d.reads, ReadTimeout)
-	defer cancel()
-	return d.read(ctx, p, off)
+
+	// A read may wait behind the read-ahead, so it times out only if nothing arrives.
+	for {
+		before := d.received()
+		ctx, cancel := context.WithTimeout(d.reads, ReadTimeout)
+		err := d.readCached(ctx, p, off)
+		timedOut := ctx.Err() != nil && d.reads.Err() == nil
+		cancel()
+
+		if err == nil || !timedOut || d.received() == before {
+			return err
+		}
+	}
 }
 
+func (d *Device) received() int64 {
+	if cache := d.cache(); cache != nil {
+		return cache.Received()
+	}
+	return 0
+}
+
+// readCached is like read, but uses the cache and reads ahead.
+func (d *Device) readCached(ctx context.Context, p []byte, off int64) error {
+	cache := d.cache()
+	if cache == nil {
+		return d.read(ctx, p, off)
+	}
+
+	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
+		return err
+	}
+	if err := cache.ReadAt(ctx, p, off); err != nil {
+		return d.readError(off, int64(len(p)), err)
+	}
+	return nil
+}
+
+// read asks the cluster for exactly the given range.
 func (d *Device) read(ctx context.Context, p []byte, off int64) error {
 	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
 		return err
 	}
 
 	view, err := d.view(ctx)
-	if d.source != nil {
-		err = d.source.ReadAt(ctx, p, off)
-	} else if err == nil {
+	if err == nil {
 		err = view.ReadAt(p, off)
 	}
 
@@ -183,6 +254,9 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		}
 	}
 
+	if cache := d.cache(); cache != nil {
+		cache.NoteHoles(out)
+	}
 	return out, nil
 }
 
@@ -268,9 +342,9 @@ func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
 		}
 	}()
 
-	err := d.read(ctx, p, off)
+	err := d.readCached(ctx, p, off)
 	for errors.Is(err, rpc.ErrBucketUnavailable) && backoff.Sleep(ctx, hostWaitStep) == nil {
-		err = d.read(ctx, p, off)
+		err = d.readCached(ctx, p, off)
 	}
 
 	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {

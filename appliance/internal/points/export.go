@@ -128,7 +128,8 @@ type contentSource struct{ from admin.Content }
 var _ export.Source = contentSource{}
 
 // rangesStep is the length of the part of a volume whose data ranges are requested at a time.
-const rangesStep = 1 << 30
+// Each step takes a round trip, even if it is empty.
+const rangesStep = 64 << 30
 
 // Ranges implements export.Source.
 func (c contentSource) Ranges(ctx context.Context, off int64) ([]export.Range, int64, error) {

@@ -31,13 +31,14 @@ func (d *guestVolume) findImage(files *origin.Files, name string) (*layout.Image
 
 // archiveImage writes an archive that has a logical volume as one sparse file.
 func (s *Reader) archiveImage(ctx context.Context, d *guestVolume, image *layout.Image, begin func(name string) io.Writer) error {
+	// This comes first, so that the list of ranges tells the read-ahead where the holes are.
+	for _, disk := range d.disks() {
+		defer s.useLocalContent(disk, d.info)()
+	}
+
 	data, err := d.dataRanges(ctx, image)
 	if err != nil {
 		return err
-	}
-
-	for _, disk := range d.disks() {
-		defer s.useLocalContent(disk, d.info)()
 	}
 
 	name := path.Base(image.Name)

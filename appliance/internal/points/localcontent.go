@@ -14,28 +14,46 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// useLocalContent makes d fetch only the blocks that this gateway's host lacks, compressed. The
-// caller calls end after its last read.
+// useLocalContent prepares d for a long read. At a gateway, d then fetches only the blocks that the
+// gateway's host lacks, compressed. The caller calls end after its last read.
 func (s *Reader) useLocalContent(d *pointdev.Device, info *rpc.PointInfo) (end func()) {
 	image := &vmImage{}
+	atGateway := s.proc.Role == api.RoleGateway
 	for _, v := range info.GetVolumes() {
-		if s.proc.Role != api.RoleGateway || describe.UUID(v.GetVolume()) != d.Volume.String() {
+		if describe.UUID(v.GetVolume()) != d.Volume.String() {
 			continue
 		}
 
 		var near blocksync.Reader
-		if g, err := s.groups.Find(describe.UUID(d.Point.GetGroup())); err == nil {
-			c, _ := s.VMs(g.Name)
-			image.vm, image.disk = vmrestore.Target{Libvirt: c.Libvirt, UUID: c.UUID}, strings.TrimPrefix(v.GetName(), api.MachineVolume(g.Name, ""))
-			near = vmrestore.Fallback{First: g.Content(v.GetName()), Second: image}
+		if atGateway {
+			near = s.localContent(d, v.GetName(), image)
 		}
 
 		if source, err := blocksync.NewSource(s.cluster.Conn, d.Point, v, near); err == nil {
+			if !atGateway {
+				source.DisableCompression()
+			}
 			d.UseSource(source)
 		}
 	}
 
-	return image.close
+	return func() {
+		d.EndReadAhead() // it may be reading the image
+		image.close()
+	}
+}
+
+// localContent returns the present content of d's volume, or nil. It points image at the volume's VM.
+func (s *Reader) localContent(d *pointdev.Device, volume string, image *vmImage) blocksync.Reader {
+	g, err := s.groups.Find(describe.UUID(d.Point.GetGroup()))
+	if err != nil {
+		return nil
+	}
+
+	c, _ := s.VMs(g.Name)
+	image.vm = vmrestore.Target{Libvirt: c.Libvirt, UUID: c.UUID}
+	image.disk = strings.TrimPrefix(volume, api.MachineVolume(g.Name, ""))
+	return vmrestore.Fallback{First: g.Content(volume), Second: image}
 }
 
 // vmImage is the image of a protected VM's disk. It is opened only if the gateway has no copy of
