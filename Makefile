@@ -19,7 +19,7 @@ HOST_ROUNDS   ?= 100
 RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
 # The tables that `make bench` measures, and the number of turns that each contender takes.
-BENCH_JOBS    ?= link-speed link databases replay migration life first-sync cutover cells burst pgbench journal class-paths demo
+BENCH_JOBS    ?= link-speed way-back link databases replay migration life first-sync cutover cells burst pgbench journal class-paths demo
 BENCH_ROUNDS  ?= 3
 # Duration of each test of `make fuzz`, and the packages whose tests it runs.
 FUZZ_TIME     ?= 5s

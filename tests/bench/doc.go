@@ -51,6 +51,8 @@
 //	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
 //	link-speed  the time until the other site has a database's writes, new programs or random data, on five lines
 //	            from 20 to 1,000 Mbit/s, against QEMU's mirror as installed and with BBR; -out also rewrites the README's table
+//	way-back    an export, a large file, a revert, a restore and a failback of -seconds each, on four lines, and the work
+//	            with files at 80 ms, against what the line allows; -cell selects a line (needs root)
 //	demo        the bytes that each class sends in weir demo
 //	class-paths the bytes and the processor time of each class's packaging, against the same example with its class ignored
 //	life        each step in the life of a VM with -image-mib of data, against restic's backup and restore (needs root)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,46 +50,9 @@ func measureFailback(ctx context.Context, o options) (string, error) {
 	return b.String(), nil
 }
 
-// failbackSites runs the steps of a measurement. After an error, it skips all further steps.
-type failbackSites struct {
-	ctx         context.Context
-	binary, dir string
-	daemons     map[string]*harness.Daemon
-	err         error
-}
-
-func (s *failbackSites) do(step func() error) {
-	if s.err == nil {
-		s.err = step()
-	}
-}
-
-func (s *failbackSites) start(name string, args ...string) {
-	s.do(func() error {
-		args = append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0")
-		d, err := harness.Spec{
-			Binary: s.binary,
-			Data:   filepath.Join(s.dir, name),
-			Log:    filepath.Join(s.dir, name+".log"),
-			Args:   args,
-		}.Start(s.ctx)
-		if err == nil {
-			s.daemons[name] = d
-		}
-		return err
-	})
-}
-
-func (s *failbackSites) weir(at string, args ...string) {
-	s.do(func() error {
-		_, err := harness.Run(s.ctx, slices.Concat([]string{s.binary}, args, []string{"--admin", s.daemons[at].Addresses.Admin})...)
-		return err
-	})
-}
-
 // spent returns the space that the home gateway uses apart from its write log, and the bytes on its
 // link.
-func (s *failbackSites) spent() (space, link float64) {
+func (s *scriptedSites) spent() (space, link float64) {
 	s.do(func() error {
 		out, err := harness.Run(s.ctx, "du", "-sB1", "--exclude=log-*", filepath.Join(s.dir, "gw1", "groups"))
 		_, scanned := fmt.Sscan(out, &space)
@@ -105,18 +67,11 @@ func (s *failbackSites) spent() (space, link float64) {
 }
 
 func failbackRun(ctx context.Context, o options, size int64) (c failbackCost, err error) {
-	dir, err := os.MkdirTemp("", "weir-bench-")
+	s, err := newScriptedSites(ctx, o)
 	if err != nil {
 		return c, err
 	}
-
-	s := &failbackSites{ctx: ctx, binary: o.binary, dir: dir, daemons: map[string]*harness.Daemon{}}
-	defer func() {
-		for _, d := range s.daemons {
-			err = errors.Join(err, d.Kill())
-		}
-		err = errors.Join(err, os.RemoveAll(dir))
-	}()
+	defer func() { err = errors.Join(err, s.close()) }()
 
 	s.failOver(size)
 	if s.err != nil {
@@ -154,10 +109,9 @@ func failbackRun(ctx context.Context, o options, size int64) (c failbackCost, er
 }
 
 // failOver replicates an adopted image from gw1, and lets gw2 serve its standby disk.
-func (s *failbackSites) failOver(size int64) {
+func (s *scriptedSites) failOver(size int64) {
 	image, disk := filepath.Join(s.dir, "image.raw"), filepath.Join(s.dir, "disk.raw")
 	addr, _, err := freePort()
-	_, s.err = harness.Run(s.ctx, s.binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
 	s.do(func() error {
 		if err != nil {
 			return err
@@ -173,6 +127,11 @@ func (s *failbackSites) failOver(size int64) {
 	s.weir("gw1", "volume", "create", "v", "--adopt", image)
 	s.weir("gw1", "disk", "add", "v", "raw", disk, "--node", "p1")
 	s.weir("gw1", "wait", "v", "--timeout", "30m")
+	s.serveAtStandby(disk)
+}
+
+// serveAtStandby fails gw1 over, and lets gw2 serve the volume v from its standby disk.
+func (s *scriptedSites) serveAtStandby(disk string) {
 	s.weir("p1", "failover", "gw1/main", "--force")
 	s.weir("p1", "group", "grant", "gw1/main", "--to", "gw2")
 	s.weir("gw2", "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
@@ -199,7 +158,7 @@ func writeNumberedBlocks(path string, size int64) error {
 
 // switchHost ends the hold. Once the failback waits for the host, it returns the time from its
 // logout to its first write at home.
-func (s *failbackSites) switchHost(host *client.Client) (time.Duration, error) {
+func (s *scriptedSites) switchHost(host *client.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Minute)
 	var command sync.WaitGroup
 	defer command.Wait()

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// wanLine is a line between the two sites of the job "link-speed".
+// wanLine is a line between the two sites of the jobs "link-speed" and "way-back".
 type wanLine struct {
 	name  string
 	shape harness.LineShape

@@ -68,7 +68,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, replay, journal, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, link-speed, demo, class-paths, life, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, replay, journal, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, link-speed, way-back, demo, class-paths, life, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -105,6 +105,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			if err == nil && o.out != "" {
 				err = publishLinkSpeed(o.out, table)
 			}
+		case "way-back":
+			table, err = inNetwork(ctx, o, job, measureWayBack)
 		case "journal":
 			table, err = measureJournal(ctx, o)
 		case "migration":
