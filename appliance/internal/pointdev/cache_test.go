@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,4 +63,34 @@ func TestSequentialReadsOverlap(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The NBD server asks for the extents of each long read.
+func TestExtentsOfReadsAreCached(t *testing.T) {
+	const step = 192 << 10 // some reads cross the end of a span
+	content := make([]byte, 2*spanBytes+step)
+	for off := 0; off < len(content); off += 5 * 4096 {
+		content[off] = 1
+	}
+	provider := new(pointtest.Provider)
+	info := provider.Commit(map[string][]byte{"v": content})
+	exact, _ := At(blocksync.NewProviderClient(provider), info, "v", "1")
+
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := At(blocksync.NewProviderClient(distantProvider{provider}), info, "v", "1")
+		d.AttachHosts(func() string { return "" })
+
+		began := time.Now()
+		for off := int64(0); off < d.Size(); off += step {
+			n := min(step, d.Size()-off)
+			want, _ := exact.Extents(off, n)
+			if got, err := d.Extents(off, n); err != nil || !slices.Equal(got, want) {
+				t.Fatalf("extents at %d are %v, want %v; error: %v", off, got, want, err)
+			}
+		}
+
+		if calls := time.Since(began) / time.Second; calls != 3 {
+			t.Errorf("%d calls for three spans", calls)
+		}
+	})
 }

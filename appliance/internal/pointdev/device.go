@@ -48,6 +48,7 @@ type Device struct {
 
 	// cache returns the reader of source, or nil. The first read creates it, when the device is set up.
 	cache func() *readahead.Reader
+	spans spanCache
 }
 
 // New returns the device for a volume of the given size and block size at a point. name appears in
@@ -221,6 +222,24 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		return nil, err
 	}
 
+	cache := d.cache()
+	if cache == nil {
+		return d.fetchExtents(off, n)
+	}
+	if d.phase != nil && n < spanBytes {
+		return d.cachedExtents(off, n)
+	}
+
+	list, err := d.fetchExtents(off, n)
+	if err != nil {
+		return nil, err
+	}
+	cache.NoteHoles(list)
+	return list, nil
+}
+
+// fetchExtents asks the cluster for the extents of a range.
+func (d *Device) fetchExtents(off, n int64) ([]target.Extent, error) {
 	ctx, cancel := context.WithTimeout(d.reads, ReadTimeout)
 	defer cancel()
 
@@ -254,9 +273,6 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		}
 	}
 
-	if cache := d.cache(); cache != nil {
-		cache.NoteHoles(out)
-	}
 	return out, nil
 }
 
