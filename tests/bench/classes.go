@@ -37,9 +37,9 @@ var classUses = []classUse{
 	},
 	{
 		name: "metadata not first",
-		file: "replicate/codec/encoder.go",
-		old:  "if kind.IsMetadata() {\n\t\treturn passMeta",
-		new:  "if kind.IsMetadata() {\n\t\treturn passData",
+		file: "replicate/codec/resume.go",
+		old:  "if kind.IsMetadata() {\n\t\t\treturn passMeta",
+		new:  "if kind.IsMetadata() {\n\t\t\treturn passData",
 	},
 	{name: "packaging begins after 14 MiB", flags: []string{"--epoch-bytes", "14MiB"}},
 }
