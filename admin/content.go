@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"mime"
@@ -37,9 +35,11 @@ type PointFiles interface {
 	// PointFiles lists a directory of a volume at a point, given by name or end; at most limit
 	// entries.
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
-	// PointFile opens a file. It returns api.ErrUnsupported for a file that cannot be read from the
-	// blocks alone, because it is encrypted or damaged. Reads fail once ctx ends.
-	PointFile(ctx context.Context, in calls.ReadPointFileIn) (FileContent, error)
+	// PointFile opens the requested part of a file, and returns its length in bytes. It returns
+	// api.ErrUnsupported for a file that cannot be read from the blocks alone, because it is
+	// encrypted or damaged. Reads fail once ctx ends. The content is verified when Read returns
+	// io.EOF.
+	PointFile(ctx context.Context, in calls.ReadPointFileIn) (io.ReadCloser, int64, error)
 	// PointArchive writes a file or a directory tree as a tar archive. It calls begin once, with
 	// the name of the archive's top entry, when it has found the path. The point is pinned
 	// meanwhile.
@@ -90,7 +90,12 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			if err != nil {
 				return err
 			}
-			return sendContent(ctx, w, c, in.Part, "", log)
+
+			off, n, err := in.Within(c.Size())
+			if err != nil {
+				return err
+			}
+			return sendContent(ctx, w, NewContentReader(ctx, c, off, n), n, "", log)
 		}),
 		jsonRoute(calls.ListPointFiles, func(ctx context.Context, in calls.ListPointFilesIn) (api.PointFiles, error) {
 			if err := labels.resolve(ctx, in.Group, &in.Point, noReport); err != nil {
@@ -106,11 +111,11 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 				return err
 			}
 
-			c, err := b.PointFiles.PointFile(ctx, in)
+			content, n, err := b.PointFiles.PointFile(ctx, in)
 			if err != nil {
 				return err
 			}
-			return sendContent(ctx, w, c, in.Part, in.Path, log)
+			return sendContent(ctx, w, content, n, in.Path, log)
 		}),
 		bytesRoute(calls.ReadPointArchive, func(ctx context.Context, in calls.ReadPointArchiveIn, w http.ResponseWriter) error {
 			if err := storeAgain(ctx, b.Snapshots, in.Group, in.Point, in.Time); err != nil {
@@ -151,28 +156,14 @@ const (
 	rangesSpan = 64 << 30
 )
 
-// partOf returns the requested range of an object of size bytes. Without a length, the range
-// extends to the end.
-func partOf(p calls.Part, size int64) (off, n int64, err error) {
-	if p.Off > size || p.Len > size-p.Off {
-		return 0, 0, fmt.Errorf("%w: %d bytes at %d of %d", api.ErrInvalid, p.Len, p.Off, size)
-	}
-	return p.Off, cmp.Or(p.Len, size-p.Off), nil
-}
-
-// sendContent streams a range of a volume or a file. A file is sent as an attachment, so that a
-// browser never renders its content.
-func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part calls.Part, file string, log *slog.Logger) error {
-	off, n, err := partOf(part, c.Size())
-	if err != nil {
-		return err
-	}
-
-	content := NewContentReader(ctx, c, off, n)
+// sendContent streams n bytes of a volume or a file, and closes content. A file is sent as an
+// attachment, so that a browser never renders its content.
+func sendContent(ctx context.Context, w http.ResponseWriter, content io.ReadCloser, n int64, file string, log *slog.Logger) error {
 	defer content.Close()
 
 	buf := make([]byte, min(n, contentStep))
-	if _, err := io.ReadFull(content, buf); err != nil { // before the response starts, so that the client learns why
+	err := readStep(content, buf, n)
+	if err != nil { // before the response starts, so that the client learns why
 		return err
 	}
 	if file != "" {
@@ -183,10 +174,10 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	w.WriteHeader(http.StatusOK)
 
-	for start, end := off, off+n; off < end && ctx.Err() == nil; {
-		p := buf[:min(end-off, contentStep)]
-		if off > start {
-			_, err = io.ReadFull(content, p)
+	for off := int64(0); off < n && ctx.Err() == nil; {
+		p := buf[:min(n-off, contentStep)]
+		if off > 0 {
+			err = readStep(content, p, n-off)
 		}
 
 		if ctx.Err() != nil {
@@ -205,6 +196,16 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 	}
 
 	return nil
+}
+
+// readStep fills p from content, which has left bytes. It reads the last step up to the end of the
+// stream, so that a client never gets all bytes of content that fails its verification.
+func readStep(content io.Reader, p []byte, left int64) error {
+	_, err := io.ReadFull(content, p)
+	if err == nil && int64(len(p)) == left {
+		_, err = io.Copy(io.Discard, content)
+	}
+	return err
 }
 
 func setAttachment(w http.ResponseWriter, name string) {
@@ -232,7 +233,7 @@ func sendArchive(ctx context.Context, w http.ResponseWriter, files PointFiles, i
 
 // dataRanges says which parts of a volume are not zero.
 func dataRanges(c Content, part calls.Part) (api.PointRanges, error) {
-	off, n, err := partOf(part, c.Size())
+	off, n, err := part.Within(c.Size())
 	if err != nil {
 		return api.PointRanges{}, err
 	}

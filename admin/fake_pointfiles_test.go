@@ -34,11 +34,13 @@ func (t textFile) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-func (f *fake) PointFile(_ context.Context, in calls.ReadPointFileIn) (FileContent, error) {
+func (f *fake) PointFile(ctx context.Context, in calls.ReadPointFileIn) (io.ReadCloser, int64, error) {
 	if in.Path == "/sealed" {
-		return nil, fmt.Errorf("%w: it is encrypted", api.ErrUnsupported)
+		return nil, 0, fmt.Errorf("%w: it is encrypted", api.ErrUnsupported)
 	}
-	return textFile(in.Path), nil
+	file := textFile(in.Path)
+	off, n, err := in.Within(file.Size())
+	return NewContentReader(ctx, file, off, n), n, err
 }
 
 func (f *fake) PointArchive(_ context.Context, in calls.ReadPointArchiveIn, begin func(string) io.Writer) error {

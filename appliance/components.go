@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/scrub"
 	"github.com/weirstor/weir/appliance/internal/standby"
@@ -135,6 +136,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.scheduler = points.NewScheduler(s.points, groups)
 	s.policies = points.NewPolicies(p, c, groups)
 	s.inspector = inspect.New(p, c, groups, s.pins)
+	s.queries = nodequery.NewServer(p.Memory.Total, p.Log, append(s.pointReader.Handlers(), s.inspector.Handler())...)
+	s.clusterNode.Queries = s.queries
 	s.machines = machines.New(p, c, groups)
 	s.standbyDisks = standby.New(p, c, groups)
 	s.membership = membership.New(p, c, groups)

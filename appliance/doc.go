@@ -42,6 +42,8 @@
 //	                                need one
 //	4  internal/group/settings      applies a group's settings, and copies them to and from the
 //	                                provider
+//	4  internal/nodequery           runs the work on the files of points at a node, and streams the
+//	                                result to a gateway
 //	5  internal/group               an open group with its write path, shipper, hooks and gate, and
 //	                                the set of groups
 //	5  seed/seedservice             carried disk images, for first copies at a node and for restores

@@ -32,6 +32,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/scrub"
 	"github.com/weirstor/weir/appliance/internal/standby"
@@ -83,6 +84,7 @@ type System struct {
 	policies        *points.Policies
 	pointReader     *points.Reader
 	inspector       *inspect.Inspector
+	queries         *nodequery.Server
 	verifier        *verify.Verifier
 	standbyDisks    *standby.DiskManager
 	scrubber        *scrub.Scrubber
@@ -239,6 +241,15 @@ func (s *System) start(ctx context.Context, l restartState) error {
 	}
 	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
+	}
+
+	if s.proc.Role != api.RoleGateway {
+		asNode, err := s.cluster.AsNode(node)
+		if err != nil {
+			return err
+		}
+		s.queries.Start(asNode)
+		s.proc.Closers.Add("queries of gateways", s.queries.Close)
 	}
 
 	s.cluster.OnPoll(s.policies.QuotaWatcher())

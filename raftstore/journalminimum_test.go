@@ -27,7 +27,7 @@ var callsWithoutEffectOnJournals = strings.Fields(`
 	Points/RepairDisk Provider/Disks Clones/ServeClone Clones/SetAccess Clones/FindClone Clones/FillClone
 	Clones/DeleteClone Clones/GroupSettings Plans/MovePlan Plans/ExchangeFailbacks Provider/Status Cluster/Lead
 	Cluster/Placement Cluster/Transfer Cluster/Autopilot Points/Scrub Points/Scrubbed Provider/ChangeMachine
-	Journal/EndSearch`)
+	Journal/EndSearch Queries/ReadAnswer`)
 
 // journaledHistory is a retainedHistory with some hours of journal from before the minimum
 // retention was set, so that no lock protects their bases.

@@ -84,6 +84,7 @@ type Options struct {
 
 	Clones     Clones     // serves clones at this node; nil: it serves none
 	PlanMover  PlanMover  // starts the machines of a recovery plan after a cutover; nil: this node runs no plans
+	Queries    Queries    // reads the files of points for gateways; nil: this node reads none
 	Encryption Encryption // of packs at rest; the zero value does not encrypt
 	Bucket     Bucket     // where store packs are uploaded; the zero value keeps them on the nodes
 

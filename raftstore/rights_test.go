@@ -191,6 +191,8 @@ func (e *estate) requests() map[string]any {
 		"Clones/DeleteClone":   clone,
 		"Cluster/Autopilot":    &rpc.AutopilotRequest{Set: &rpc.AutopilotSettings{}},
 
+		"Queries/ReadAnswer": &rpc.AnswerRequest{Points: []*rpc.Point{{Group: volume}, point}},
+
 		"Journal/FindInJournal":   &rpc.JournalRequest{Group: group},
 		"Journal/AssemblePoint":   &rpc.JournalRequest{Group: group},
 		"Journal/EndSearch":       &rpc.JournalRequest{Group: group},

@@ -111,6 +111,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Discovery})
 
 	rpc.RegisterJournalServer(n.server, assembly.New(n.raft, n.peers, m.Levels, n.store.Copies, &n.selections, n.opt.Now))
+	rpc.RegisterQueriesServer(n.server, queryService{queries: n.opt.Queries})
 	rpc.RegisterClonesServer(n.server, s.clones)
 	rpc.RegisterPlansServer(n.server, plans.New(n.raft, m.Levels, n.peers, n.opt.PlanMover))
 

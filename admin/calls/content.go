@@ -1,6 +1,8 @@
 package calls
 
 import (
+	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -49,6 +51,15 @@ var (
 		Long:    true,
 	})
 )
+
+// Within returns the part as a range of an object of size bytes. Without a length, the range extends
+// to the end.
+func (p Part) Within(size int64) (off, n int64, err error) {
+	if p.Off < 0 || p.Len < 0 || p.Off > size || p.Len > size-p.Off {
+		return 0, 0, fmt.Errorf("%w: %d bytes at %d of %d", api.ErrInvalid, p.Len, p.Off, size)
+	}
+	return p.Off, cmp.Or(p.Len, size-p.Off), nil
+}
 
 // ListPointRangesIn is the input of ListPointRanges.
 type ListPointRangesIn struct {

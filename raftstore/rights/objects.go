@@ -11,9 +11,10 @@ import (
 type object func(*meta.State, Call) ([][]byte, error)
 
 type (
-	withGroup interface{ GetGroup() []byte }
-	withPoint interface{ GetPoint() *rpc.Point }
-	withID    interface{ GetId() []byte }
+	withGroup  interface{ GetGroup() []byte }
+	withPoint  interface{ GetPoint() *rpc.Point }
+	withPoints interface{ GetPoints() []*rpc.Point }
+	withID     interface{ GetId() []byte }
 )
 
 func theGroup(_ *meta.State, c Call) ([][]byte, error) {
@@ -42,7 +43,7 @@ func bothPoints(_ *meta.State, c Call) ([][]byte, error) {
 }
 
 func allPoints(_ *meta.State, c Call) ([][]byte, error) {
-	return groupsOf(c.Request.(*rpc.DeletePointsRequest).GetPoints()...), nil
+	return groupsOf(c.Request.(withPoints).GetPoints()...), nil
 }
 
 func thePin(_ *meta.State, c Call) ([][]byte, error) {
@@ -90,7 +91,7 @@ func Target(s *meta.State, c Call) string {
 		groups = [][]byte{r.GetGroup()}
 	case withPoint:
 		groups = groupsOf(r.GetPoint())
-	case *rpc.DeletePointsRequest:
+	case withPoints:
 		groups = groupsOf(r.GetPoints()...)
 	case *rpc.AddPinRequest:
 		groups = groupsOf(r.GetPin().GetPoint())

@@ -76,6 +76,7 @@ var Methods = map[string]Method{
 	"Points/Mend":          {everybody, owns(theGroup), AtAnyNode},
 
 	"Signatures/SignBlocks": {everybody, hasOwned(thePoint), Never},
+	"Queries/ReadAnswer":    {everybody, hasOwned(allPoints), WhenChanged},
 
 	"Provider/ChangeMachine": {everybody, mayChangeMachine, WhenChanged},
 	"Provider/ChangeHost":    {everybody, mayChangeHost, WhenChanged},

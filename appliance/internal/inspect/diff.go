@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/fs"
@@ -25,8 +27,10 @@ const diffBlocks = 256
 // diffSector is the unit, in bytes, in which changes are counted.
 const diffSector = 512
 
-// Diff implements admin.Differ. It reads both points from the provider, and skips blocks whose
-// hashes are equal.
+// A comparison may list one changed range for each memoryPerRange bytes of the node's memory.
+const memoryPerRange = 256
+
+// Diff implements admin.Differ. A node compares the points, and skips blocks whose hashes are equal.
 func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
 	if err := s.groups.Up(); err != nil {
 		return api.SnapshotDiff{}, err
@@ -63,16 +67,61 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 	}
 	defer release()
 
-	d := &differ{old: old, new: new, report: report}
-	return d.run(ctx, volume, limit)
+	_, from, _ = strings.Cut(old.Name, "@")
+	_, to, _ = strings.Cut(new.Name, "@")
+	input := diffInput{Volume: volume, VolumeID: new.Volume.String(), Labels: [2]string{from, to}, Limit: limit}
+	return s.diffQuery().Ask(ctx, s.cluster, input, report, old.Point, new.Point)
+}
+
+// diffInput is the input of the comparison at the node.
+type diffInput struct {
+	Volume   string    `json:"volume"` // as the user has named it
+	VolumeID string    `json:"volume_id"`
+	Labels   [2]string `json:"labels"` // of the two points, for messages
+	Limit    int       `json:"limit"`
+}
+
+// Handler returns the query that a node answers for the Inspector of a gateway.
+func (s *Inspector) Handler() nodequery.Handler { return s.diffQuery().Handler() }
+
+func (s *Inspector) diffQuery() nodequery.Query[diffInput, api.SnapshotDiff] {
+	return nodequery.Query[diffInput, api.SnapshotDiff]{Name: "diff", Run: s.diffAtNode}
+}
+
+func (s *Inspector) diffAtNode(ctx context.Context, r nodequery.Request, in diffInput) (out api.SnapshotDiff, _ nodequery.Content, err error) {
+	var devices [2]*pointdev.Device
+	for i := range devices {
+		p, err := r.Point(ctx, i)
+		if err != nil {
+			return out, nil, err
+		}
+		if devices[i], err = pointdev.At(r.Cluster.Calls, p, in.VolumeID, in.Labels[i]); err != nil {
+			return out, nil, err
+		}
+		devices[i].EndReadsWith(ctx)
+	}
+
+	// The files of two points can take hundreds of megabytes.
+	if !s.comparing.TryAcquire(1) {
+		r.Report(api.Progress{What: "comparing", Unit: "bytes", Waiting: "the node is comparing other points"})
+		if err := s.comparing.Acquire(ctx, 1); err != nil {
+			return out, nil, err
+		}
+	}
+	defer s.comparing.Release(1)
+
+	d := &differ{old: devices[0], new: devices[1], report: r.Report, rangesMax: int(s.proc.Memory.Total / memoryPerRange)}
+	out, err = d.run(ctx, in.Volume, in.Limit)
+	return out, nil, err
 }
 
 // differ compares one volume at two points.
 type differ struct {
-	old, new *pointdev.Device
-	known    *classify.Map
-	report   func(api.Progress)
-	changed  []origin.ClassedRange
+	old, new  *pointdev.Device
+	known     *classify.Map
+	report    func(api.Progress)
+	changed   []origin.ClassedRange
+	rangesMax int // limits changed
 }
 
 func (d *differ) run(ctx context.Context, volume string, limit int) (api.SnapshotDiff, error) {
@@ -115,6 +164,11 @@ func (d *differ) compare(ctx context.Context) error {
 			if err := d.window(next, old, new[:n]); err != nil {
 				return err
 			}
+			if len(d.changed) > d.rangesMax {
+				return api.Advise(fmt.Errorf("%w: the points differ in more than %d places, for which the node has too little memory",
+					api.ErrConflict, d.rangesMax), "compare points that are closer in time, or raise the node's setting memory")
+			}
+
 			next += n
 			d.report(api.Progress{What: "comparing", Done: next, Total: size, Unit: "bytes"})
 		}

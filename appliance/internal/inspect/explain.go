@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -40,6 +42,8 @@ type Inspector struct {
 	groups  Groups
 	pins    Pinner
 	tracing sync.Mutex
+
+	comparing *semaphore.Weighted // admits one comparison at a time
 }
 
 // Groups is the part of group.Set that this package uses.
@@ -58,7 +62,7 @@ type Pinner interface {
 
 // New returns an Inspector for the volumes of all groups in a set.
 func New(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner) *Inspector {
-	return &Inspector{proc: p, cluster: c, groups: groups, pins: pins}
+	return &Inspector{proc: p, cluster: c, groups: groups, pins: pins, comparing: semaphore.NewWeighted(1)}
 }
 
 // Explain implements admin.Explainer.

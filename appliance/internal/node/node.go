@@ -28,6 +28,7 @@ type Node struct {
 	Raft *raftstore.Node // nil in role gateway
 
 	PlanMover   raftstore.PlanMover // set before Start
+	Queries     raftstore.Queries   // set before Start
 	Revocations []byte              // set before Start
 	MinimumDays uint32              // set before Start; 0: that of the configuration
 	Seeds       *seed.Set           // set before Start
@@ -75,6 +76,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		MinimumDays:       cmp.Or(s.MinimumDays, uint32(s.proc.Config.MinimumDays)),
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
+		Queries:           s.Queries,
 		Now:               s.proc.Clock.Now,
 		Logger:            s.proc.Log.With("component", "provider"),
 	}

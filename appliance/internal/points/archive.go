@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/transfer/filetree"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
@@ -27,6 +28,20 @@ func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, 
 	}
 	defer release()
 
+	if s.cluster.LocalNode == nil {
+		input := pathInput{volumeNames: d.names, Path: []byte(in.Path), IgnoreJournal: in.IgnoreJournal}
+		head, archive, err := archiveQuery.Open(ctx, s.cluster, input, d.Point)
+		if err != nil {
+			return err
+		}
+		defer archive.Close()
+
+		if !head.IsImage {
+			_, err := io.Copy(begin(string(head.Name)), archive)
+			return err
+		}
+	}
+
 	opened, err := openPath(ctx, d, in.Path, in.IgnoreJournal)
 	if err != nil {
 		return err
@@ -35,12 +50,44 @@ func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, 
 		return s.archiveImage(ctx, d, opened.image, begin)
 	}
 
-	top := opened.file
-	name := path.Base(top.Path)
-	if strings.HasSuffix(top.Path, "/") { // the root of a file system has no name
-		name, _, _ = strings.Cut(d.Name, "@")
+	name := d.topName(opened.file)
+	return writeArchive(ctx, begin(name), opened.files, opened.file, name)
+}
+
+// archiveHead is the result of archiveQuery, whose content is the archive.
+type archiveHead struct {
+	Name []byte `json:"name"` // of the top entry
+
+	// IsImage is set, and there is no content, if the path is a logical volume. The gateway reads
+	// that itself, because it often has most of the blocks.
+	IsImage bool `json:"is_image"`
+}
+
+var archiveQuery = nodequery.Query[pathInput, archiveHead]{Name: "archive", Run: archiveAtNode}
+
+func archiveAtNode(ctx context.Context, r nodequery.Request, in pathInput) (archiveHead, nodequery.Content, error) {
+	d, err := volumeOfQuery(ctx, r, in.volumeNames)
+	if err != nil {
+		return archiveHead{}, nil, err
 	}
-	return writeArchive(ctx, begin(name), opened.files, top, name)
+
+	opened, err := openPath(ctx, d, string(in.Path), in.IgnoreJournal)
+	if err != nil || opened.image != nil {
+		return archiveHead{IsImage: true}, nil, err
+	}
+
+	name := d.topName(opened.file)
+	write := func(w io.Writer) error { return writeArchive(ctx, w, opened.files, opened.file, name) }
+	return archiveHead{Name: []byte(name)}, write, nil
+}
+
+// topName returns the name of an archive's top entry.
+func (d *guestVolume) topName(top *origin.FileAt) string {
+	if strings.HasSuffix(top.Path, "/") { // the root of a file system has no name
+		volume, _, _ := strings.Cut(d.Name, "@")
+		return volume
+	}
+	return path.Base(top.Path)
 }
 
 // writeArchive writes the tree at top to out, under the given name.

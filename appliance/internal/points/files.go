@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/machine/attach"
 	"github.com/weirstor/weir/classify/fs"
@@ -28,39 +31,50 @@ const filesKept = 2 * time.Minute
 type fileSystemCache struct {
 	mu struct {
 		sync.Mutex
-		id    [16]byte
-		files *origin.Files
-		until time.Time
+		id     [16]byte
+		files  *origin.Files
+		expiry *time.Timer
 	}
 }
 
-// use calls look with the file systems of a point, which replace those of any other point in the
-// cache. Calls are serialized.
-func (r *fileSystemCache) use(ctx context.Context, d *guestVolume, look func(*origin.Files) error) error {
+// use calls look with the file systems of a point, which then replace those of any other point in
+// the cache. They are out of the cache meanwhile, so that no call waits for another.
+func (r *fileSystemCache) use(ctx context.Context, d *guestVolume, look func(*origin.Files) error) (err error) {
+	files := r.take(d.ID())
+	if files == nil {
+		if files, err = d.openFiles(ctx); err != nil {
+			return err
+		}
+	}
+
+	err = look(files)
+	r.put(d.ID(), files)
+	return err
+}
+
+func (r *fileSystemCache) take(id [16]byte) (files *origin.Files) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.id == id {
+		files, r.mu.files = r.mu.files, nil
+	}
+	return files
+}
+
+func (r *fileSystemCache) put(id [16]byte, files *origin.Files) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	if r.mu.files == nil || r.mu.id != d.ID() || time.Now().After(r.mu.until) {
-		files, err := d.openFiles(ctx)
-		if err != nil {
-			return err
-		}
-		r.mu.id, r.mu.files = d.ID(), files
-		time.AfterFunc(filesKept, r.forget)
+	r.mu.id, r.mu.files = id, files
+	if r.mu.expiry == nil {
+		r.mu.expiry = time.AfterFunc(filesKept, r.forget)
 	}
-
-	r.mu.until = time.Now().Add(filesKept)
-	return look(r.mu.files)
+	r.mu.expiry.Reset(filesKept)
 }
 
-// forget empties the cache if it has expired, and otherwise schedules the next check.
 func (r *fileSystemCache) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if left := time.Until(r.mu.until); r.mu.files != nil && left > 0 {
-		time.AfterFunc(left, r.forget)
-		return
-	}
 	r.mu.files = nil
 }
 
@@ -71,7 +85,37 @@ type guestVolume struct {
 	others    []*pointdev.Device
 	advice    string // for files that only a kernel can read
 	info      *rpc.PointInfo
+	names     volumeNames
 	reference string // GROUP/VOLUME@POINT, for printed commands
+}
+
+// volumeNames selects a volume of a point. Group and Point are only for messages.
+type volumeNames struct {
+	Group  string `json:"group"`
+	Point  string `json:"point"`
+	Volume string `json:"volume"`
+}
+
+// pathInput is the input of the queries about a path in one point.
+type pathInput struct {
+	volumeNames
+	Path          []byte `json:"path"`
+	Limit         int    `json:"limit,omitempty"`
+	IgnoreJournal bool   `json:"ignore_journal,omitempty"`
+	Off           int64  `json:"off,omitempty"`
+	Len           int64  `json:"len,omitempty"`
+}
+
+// Handlers returns the queries that a node answers for the Reader of a gateway.
+func (s *Reader) Handlers() []nodequery.Handler {
+	return []nodequery.Handler{s.listQuery().Handler(), fileQuery.Handler(), archiveQuery.Handler(), s.searchQuery().Handler()}
+}
+
+// endReadsWith makes the reads of all disks fail when ctx ends.
+func (d *guestVolume) endReadsWith(ctx context.Context) {
+	for _, disk := range d.disks() {
+		disk.EndReadsWith(ctx)
+	}
 }
 
 func (d *guestVolume) disks() []*pointdev.Device {
@@ -116,7 +160,16 @@ func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string)
 			return nil, err
 		}
 	}
-	return s.guestVolume(p, group, point, volume)
+	return openVolume(s.cluster, p, volumeNames{Group: group, Point: point, Volume: volume})
+}
+
+// volumeOfQuery is volumeInPoint at the node.
+func volumeOfQuery(ctx context.Context, r nodequery.Request, names volumeNames) (*guestVolume, error) {
+	p, err := r.Point(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return openVolume(r.Cluster, p, names)
 }
 
 func onlyVolume(p *rpc.PointInfo) (string, error) {
@@ -126,36 +179,52 @@ func onlyVolume(p *rpc.PointInfo) (string, error) {
 	return p.Volumes[0].Name, nil
 }
 
-// guestVolume opens a volume of p. group and point are the names of p for messages.
-func (s *Reader) guestVolume(p *rpc.PointInfo, group, point, volume string) (*guestVolume, error) {
-	named, err := pointdev.At(s.cluster.Calls, p, volume, point)
+func openVolume(c *cluster.Client, p *rpc.PointInfo, names volumeNames) (*guestVolume, error) {
+	named, err := pointdev.At(c.Calls, p, names.Volume, names.Point)
 	if err != nil {
 		return nil, err
 	}
 
-	reference := group + "/" + named.Name
-	d := &guestVolume{Device: named, info: p, reference: reference, advice: attach.MountClone(reference)}
+	reference := names.Group + "/" + named.Name
+	d := &guestVolume{Device: named, info: p, names: names, reference: reference, advice: attach.MountClone(reference)}
 	for _, v := range p.Volumes {
-		if other, err := pointdev.At(s.cluster.Calls, p, v.Name, point); err == nil && other.Name != named.Name { // not one in its first sync
+		if other, err := pointdev.At(c.Calls, p, v.Name, names.Point); err == nil && other.Name != named.Name { // not one in its first sync
 			d.others = append(d.others, other)
 		}
 	}
 
+	for _, disk := range d.disks() {
+		disk.UseNode(c.LocalNode)
+	}
 	return d, nil
 }
 
 // PointFiles implements admin.PointFiles.
-func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (out api.PointFiles, err error) {
+func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {
 	d, err := s.volumeInPoint(ctx, group, point, volume)
 	if err != nil {
-		return out, err
+		return api.PointFiles{}, err
 	}
+	return s.listQuery().Ask(ctx, s.cluster, pathInput{volumeNames: d.names, Path: []byte(path), Limit: limit}, nil, d.Point)
+}
+
+func (s *Reader) listQuery() nodequery.Query[pathInput, api.PointFiles] {
+	return nodequery.Query[pathInput, api.PointFiles]{Name: "list", Run: s.listAtNode}
+}
+
+func (s *Reader) listAtNode(ctx context.Context, r nodequery.Request, in pathInput) (out api.PointFiles, _ nodequery.Content, _ error) {
+	d, err := volumeOfQuery(ctx, r, in.volumeNames)
+	if err != nil {
+		return out, nil, err
+	}
+
+	path := string(in.Path)
 	err = s.files.use(ctx, d, func(files *origin.Files) error {
-		out, err = listPoint(ctx, d, files, cmp.Or(path, "/"), limit)
+		out, err = listPoint(ctx, d, files, cmp.Or(path, "/"), max(in.Limit, 0))
 		return err
 	})
-	out.Point = point
-	return out, d.explain("ls", path, err)
+	out.Point = in.Point
+	return out, nil, d.explain("ls", path, err)
 }
 
 func listPoint(ctx context.Context, d *guestVolume, files *origin.Files, path string, limit int) (api.PointFiles, error) {
@@ -245,6 +314,7 @@ type openedPath struct {
 // openPath finds a file or a logical volume that can be read. It does not use the cache, because
 // the content is read while others browse.
 func openPath(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (openedPath, error) {
+	d.endReadsWith(ctx)
 	files, err := d.openFiles(ctx)
 	if err != nil {
 		return openedPath{}, err
@@ -277,13 +347,53 @@ func openPath(ctx context.Context, d *guestVolume, path string, ignoreJournal bo
 }
 
 // PointFile implements admin.PointFiles.
-func (s *Reader) PointFile(ctx context.Context, in calls.ReadPointFileIn) (admin.FileContent, error) {
+func (s *Reader) PointFile(ctx context.Context, in calls.ReadPointFileIn) (io.ReadCloser, int64, error) {
 	d, err := s.volumeInPoint(ctx, in.Group, in.Point, in.Volume)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 
-	opened, err := openPath(ctx, d, in.Path, in.IgnoreJournal)
+	input := pathInput{volumeNames: d.names, Path: []byte(in.Path), IgnoreJournal: in.IgnoreJournal, Off: in.Off, Len: in.Len}
+	if s.cluster.LocalNode != nil {
+		return openFilePart(ctx, d, input)
+	}
+
+	n, content, err := fileQuery.Open(ctx, s.cluster, input, d.Point)
+	return content, n, err
+}
+
+// fileQuery returns the length of a part of a file, and its content.
+var fileQuery = nodequery.Query[pathInput, int64]{Name: "file", Run: fileAtNode}
+
+func fileAtNode(ctx context.Context, r nodequery.Request, in pathInput) (int64, nodequery.Content, error) {
+	d, err := volumeOfQuery(ctx, r, in.volumeNames)
+	if err != nil {
+		return 0, nil, err
+	}
+
+	content, n, err := openFilePart(ctx, d, in)
+	return n, func(w io.Writer) error {
+		defer content.Close()
+		_, err := io.Copy(w, content)
+		return err
+	}, err
+}
+
+func openFilePart(ctx context.Context, d *guestVolume, in pathInput) (io.ReadCloser, int64, error) {
+	file, err := openFile(ctx, d, string(in.Path), in.IgnoreJournal)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	off, n, err := calls.Part{Off: in.Off, Len: in.Len}.Within(file.Size())
+	if err != nil {
+		return nil, 0, err
+	}
+	return admin.NewContentReader(ctx, file, off, n), n, nil
+}
+
+func openFile(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (admin.FileContent, error) {
+	opened, err := openPath(ctx, d, path, ignoreJournal)
 	if err != nil {
 		return nil, err
 	}

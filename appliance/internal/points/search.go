@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path"
 	"slices"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/nodequery"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
@@ -30,9 +32,17 @@ const undoneNote = "A change that was undone between two stored points is not se
 // deletionPoll is how often a slow read checks that its point still exists.
 const deletionPoll = time.Second
 
+// searchInput is the input of the search at the node.
+type searchInput struct {
+	Group  string `json:"group"` // for messages
+	Volume string `json:"volume"`
+	Path   []byte `json:"path"`
+}
+
 // fileSearch is one call of FindFile.
 type fileSearch struct {
-	*Reader
+	cluster   *cluster.Client
+	log       *slog.Logger
 	in        calls.FindFileIn
 	report    func(api.Progress)
 	id        ident.UUID // names the search at the cluster's leader
@@ -55,8 +65,31 @@ func (s *Reader) FindFile(ctx context.Context, in calls.FindFileIn, report func(
 		return api.FileSearch{}, err
 	}
 
-	search := &fileSearch{Reader: s, in: in, report: report, id: ident.NewUUID(), group: group, groupName: name}
-	return search.run(ctx)
+	input := searchInput{Group: name, Volume: in.Volume, Path: []byte(in.Path)}
+	return s.searchQuery().Ask(ctx, s.cluster, input, report, &rpc.Point{Group: group.UUID[:]})
+}
+
+func (s *Reader) searchQuery() nodequery.Query[searchInput, api.FileSearch] {
+	return nodequery.Query[searchInput, api.FileSearch]{Name: "search", Assembles: true, Run: s.searchAtNode}
+}
+
+func (s *Reader) searchAtNode(ctx context.Context, r nodequery.Request, in searchInput) (api.FileSearch, nodequery.Content, error) {
+	group, err := rpc.ToGroup(r.Points[0].GetGroup())
+	if err != nil {
+		return api.FileSearch{}, nil, err
+	}
+
+	search := &fileSearch{
+		cluster:   r.Cluster,
+		log:       s.proc.Log,
+		in:        calls.FindFileIn{Group: in.Group, Volume: in.Volume, Path: string(in.Path)},
+		report:    r.Report,
+		id:        ident.NewUUID(),
+		group:     group,
+		groupName: in.Group,
+	}
+	out, err := search.run(ctx)
+	return out, nil, err
 }
 
 func (s *fileSearch) run(ctx context.Context) (api.FileSearch, error) {
@@ -213,16 +246,14 @@ func (s *fileSearch) whileStored(ctx context.Context, p *rpc.PointInfo) (context
 // read looks the path up in a point.
 func (s *fileSearch) read(ctx context.Context, p *rpc.PointInfo) (sample, error) {
 	seen := sample{point: p, until: timeOf(p)}
-	volume, err := s.guestVolume(p, s.in.Group, fmt.Sprint(p.GetPoint().GetEnd()), s.in.Volume)
+	volume, err := openVolume(s.cluster, p, volumeNames{Group: s.in.Group, Point: fmt.Sprint(p.GetPoint().GetEnd()), Volume: s.in.Volume})
 	if err != nil {
 		return seen, err
 	}
 
 	ctx, cancel := s.whileStored(ctx, p)
 	defer cancel()
-	for _, disk := range volume.disks() {
-		disk.EndReadsWith(ctx)
-	}
+	volume.endReadsWith(ctx)
 
 	files, err := volume.openFiles(ctx)
 	if err != nil {
@@ -345,6 +376,6 @@ func lastSecond(seen sample, coverage *api.Coverage) (time.Time, string) {
 // end deletes the points that only this search has used, even if ctx has ended.
 func (s *fileSearch) end(ctx context.Context) {
 	if err := s.cluster.EndSearch(context.WithoutCancel(ctx), s.group, s.id[:]); err != nil {
-		s.proc.Log.Warn("cannot delete the points of a search; they expire after a day", "group", s.groupName, "err", err)
+		s.log.Warn("cannot delete the points of a search; they expire after a day", "group", s.groupName, "err", err)
 	}
 }

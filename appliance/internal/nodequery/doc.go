@@ -1,0 +1,15 @@
+// Package nodequery runs the work on the files of recovery points at a provider node, so that only
+// the result crosses the line between the sites. Parsing a file system takes many small reads, each
+// of which depends on the one before.
+//
+// A Query is a function with a name. A process that has a node calls the function itself. A gateway
+// sends the name and the input to a node, whose Server calls the same function. The answer comes
+// back as one compressed stream in numbered parts, several of which are requested at a time.
+//
+// Every request repeats the whole query, so a stream continues at another node, or after a restart,
+// by computing the answer again. The checksum of the stream detects an answer that has come out
+// differently.
+//
+// The node's port checks the caller's right to the points of a request. A function must therefore
+// take groups and points only from Request.Points, and never from its input.
+package nodequery
