@@ -45,8 +45,8 @@ type PointFiles interface {
 	// meanwhile.
 	PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error
 	// FindFile searches the stored points and the journal for the versions of a path. It returns
-	// api.ErrNotFound if no stored point has the path. Of the points that it assembles, only the
-	// found one remains, and none if ctx ends first.
+	// api.ErrNotFound if no point has the path. Of the points that it assembles, only those of the
+	// found versions remain, and none if ctx ends first.
 	FindFile(ctx context.Context, in calls.FindFileIn, report func(api.Progress)) (api.FileSearch, error)
 }
 

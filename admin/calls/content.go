@@ -36,7 +36,7 @@ var (
 	})
 
 	FindFile = declare[FindFileIn, api.FileSearch]("findFile", "POST /groups/{group}/file-search", Spec{
-		Summary: "List the versions of a path in the stored points, and find the last second before its last deletion, truncation or change",
+		Summary: "List the versions of a path in the stored points, and find its last good version in the journal",
 		Role:    Operator,
 		Long:    true,
 	})
@@ -113,7 +113,9 @@ type ReadPointArchiveIn struct {
 type FindFileIn struct {
 	Group  string `path:"group"`
 	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
-	Path   string `query:"path" required:"true" doc:"of a file or directory, as for listPointFiles"`
+	Path   string `query:"path" required:"true" doc:"of a file or directory, as for listPointFiles, or as the host shows it"`
+
+	Before time.Time `query:"before" doc:"RFC 3339; search as if it were this time now, which finds the version before the one of this time"`
 }
 
 // PlaceFileIn is the input of PlaceFile.

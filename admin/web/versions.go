@@ -49,26 +49,39 @@ func findVersions(ctx context.Context, v *visit, report func(api.Progress)) (any
 
 	target.Volume = v.query("volume")
 	search, err := v.site.opt.Source.FindFile(ctx, target.Ref, target.Volume, wanted, report)
+	target.Volume = search.Volume
 	return versionsView{search, target}, err
 }
 
+// In returns the links to the versions in a former group of the volume. former is nil for the searched
+// group.
+func (s versionsView) In(former *api.FormerGroup) versionLinks {
+	if former == nil {
+		return versionLinks{s.target}
+	}
+	return versionLinks{restoreTarget{Ref: former.ID, Base: "/groups/" + former.ID, Volume: former.Volume}}
+}
+
+// versionLinks has the addresses for the versions in one group.
+type versionLinks struct{ target restoreTarget }
+
 // Download returns the address of a version's content, which is in the point of a time.
-func (s versionsView) Download(file api.PointFile, point api.Point, at time.Time) string {
+func (l versionLinks) Download(file api.PointFile, point api.Point, at time.Time) string {
 	point.Time = at
-	return downloadAddress(s.target.Ref, point, s.target.Volume, file)
+	return downloadAddress(l.target.Ref, point, l.target.Volume, file)
 }
 
 // Browse returns the address of the directory that contains a version.
-func (s versionsView) Browse(file api.PointFile, point api.Point, at time.Time) string {
-	return s.address("/files", point, at) + "&path=" + url.QueryEscape(path.Dir(file.Path)+"/")
+func (l versionLinks) Browse(file api.PointFile, point api.Point, at time.Time) string {
+	return l.address("/files", point, at) + "&path=" + url.QueryEscape(path.Dir(file.Path)+"/")
 }
 
 // Restore returns the address of the restore page for the point of a version.
-func (s versionsView) Restore(point api.Point, at time.Time) string {
-	return s.address("/restore", point, at)
+func (l versionLinks) Restore(point api.Point, at time.Time) string {
+	return l.address("/restore", point, at)
 }
 
-func (s versionsView) address(page string, point api.Point, at time.Time) string {
-	s.target.Point = &pointChoice{Snapshot: api.Snapshot{Point: point}, At: at}
-	return s.target.Address(page, s.target.Volume)
+func (l versionLinks) address(page string, point api.Point, at time.Time) string {
+	l.target.Point = &pointChoice{Snapshot: api.Snapshot{Point: point}, At: at}
+	return l.target.Address(page, l.target.Volume)
 }

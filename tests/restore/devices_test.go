@@ -69,7 +69,7 @@ func TestDisksOfAServer(t *testing.T) {
 	s.weir("clone", "delete", "files")
 
 	// The search follows the machine's mounts to the disk on which the file was lost.
-	expect(true, "^/srv/orders has not been deleted", "snapshot", "find", "db", "srv/orders")
+	expect(true, "^The search has found no earlier version of /srv/orders", "snapshot", "find", "db", "srv/orders")
 	sh("cp sdb emptied; mkfs.ext4 -F -L sdb -E offset=1048576 emptied 2M")
 	second := fmt.Sprint("db-sda@", s.sendServer(sda, content("emptied")))
 	testenv.Eventually(t, "the second point is committed", func() error {

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -130,11 +131,13 @@ func (m *filesModel) points() (numbers []uint64) {
 	return numbers
 }
 
-// wantPoints waits until the group has exactly the earlier points and the found one.
-func (m *filesModel) wantPoints(earlier []uint64, found *api.FoundVersion) {
+// wantPoints waits until the group has exactly the earlier points and the found ones.
+func (m *filesModel) wantPoints(earlier []uint64, result api.FileSearch) {
 	m.t.Helper()
-	if found != nil {
-		earlier = append(slices.Clone(earlier), found.Snapshot.Number)
+	for _, found := range []*api.FoundVersion{result.Found, result.Latest} {
+		if found != nil {
+			earlier = append(slices.Clone(earlier), found.Snapshot.Number)
+		}
 	}
 
 	want := slices.Compact(slices.Sorted(slices.Values(earlier)))
@@ -151,22 +154,40 @@ func (m *filesModel) find(name string) (result api.FileSearch) {
 	return result
 }
 
-// paste runs the last line of the search's text in a shell, and returns the directory in which it ran.
-func (m *filesModel) paste(name string) string {
-	lines := strings.Split(strings.TrimSpace(weir(m.t, m.ctx, m.d, "snapshot", "find", "v", name)), "\n")
-	c := exec.CommandContext(m.ctx, "bash", "-c", `weir() { "$0" "$@" --data "$DATA"; }; `+lines[len(lines)-1], weirBinary)
+// paste runs a printed command in a shell, and returns the directory in which it ran, and the last line of
+// its output.
+func (m *filesModel) paste(command string) (dir, lastLine string) {
+	c := exec.CommandContext(m.ctx, "bash", "-c", `weir() { "$0" "$@" --data "$DATA"; }; `+command, weirBinary)
 	c.Dir = m.t.TempDir()
 	c.Env = append(os.Environ(), "DATA="+m.d.Data, "TZ=Asia/Tokyo")
-	if out, err := c.CombinedOutput(); err != nil {
-		m.t.Fatalf("%s: %v\n%s", strings.Join(lines, "\n"), err, out)
+	out, err := c.CombinedOutput()
+	if err != nil {
+		m.t.Fatalf("%s: %v\n%s", command, err, out)
 	}
-	return c.Dir
+
+	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
+	return c.Dir, lines[len(lines)-1]
 }
 
+// get runs a printed command, and returns the content of a file that it has written.
+func (m *filesModel) get(command, file string) string {
+	dir, _ := m.paste(command)
+	content, err := os.ReadFile(filepath.Join(dir, file))
+	m.must(err)
+	return string(content)
+}
+
+// getOffered runs a search, and then the last line of its text.
+func (m *filesModel) getOffered(search, file string) string {
+	_, command := m.paste(search)
+	return m.get(command, file)
+}
+
+// check compares the version before a file's last change with the model.
 func (m *filesModel) check(name string) {
 	earlier := m.points()
 	result := m.find(name)
-	m.wantPoints(earlier, result.Found)
+	m.wantPoints(earlier, result)
 	m.checkVersions(name, result.Versions)
 
 	last := m.lastSecond(name)
@@ -177,7 +198,7 @@ func (m *filesModel) check(name string) {
 		return
 	}
 
-	found, second, next := result.Found, m.seconds[last], m.seconds[last+1]
+	found, second, next := cmp.Or(result.Latest, result.Found), m.seconds[last], m.seconds[last+1]
 	if found.Time.Before(second.start) || !found.Time.Before(found.By) || found.By.After(next.start.Add(time.Second)) {
 		m.t.Errorf("%s: found %v to %v, but it changed after the second %v and by %v", name, found.Time, found.By, second.start, next.start)
 	}
@@ -185,9 +206,7 @@ func (m *filesModel) check(name string) {
 		m.t.Errorf("%s was %s, but it exists: %v", name, found.Change, exists)
 	}
 
-	got, err := os.ReadFile(filepath.Join(m.paste(name), filepath.Base(name)))
-	m.must(err)
-	if string(got) != second.files[name] {
+	if m.get(found.Command, filepath.Base(name)) != second.files[name] {
 		m.t.Errorf("%s: %s gives other content than that of second %d", name, found.Command, last)
 	}
 }
@@ -226,7 +245,7 @@ func (m *filesModel) cancelSearch(name string) {
 	m.t.Logf("the canceled search has returned: %v", err)
 
 	// The daemon may have finished before it noticed the cancellation.
-	m.wantPoints(earlier, m.find(name).Found)
+	m.wantPoints(earlier, m.find(name))
 }
 
 // checkTimesAsPoints gives a second of the journal to calls and commands that take a point.
@@ -280,18 +299,29 @@ func TestFileSearch(t *testing.T) {
 	}
 }
 
-func testFileSearch(t *testing.T, system string) {
+// newFilesModel mounts a new file system on a volume whose history is mostly in the journal. env is added
+// to the daemon's environment.
+func newFilesModel(t *testing.T, system string, env ...string) (m *filesModel, unmount func() error) {
 	testenv.Need(t, "nbdfuse", "mkfs."+system)
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 5*time.Minute)
-	d := start(t, ctx, upSpec(t, "--volume", "v:320M"))
+	spec := upSpec(t, "--volume", "v:320M")
+	spec.Env = env
+	d := start(t, ctx, spec)
 	mount := attachExport(t, ctx, nbdURI(d, "v"))
 	run(t, ctx, "mkfs."+system, "-q", mount.Device())
 	run(t, ctx, "mount", "-t", system, mount.Device(), mount.Dir)
 	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "1", "--keep-journal", "1h",
 		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 
-	m := &filesModel{t: t, ctx: ctx, d: d, rng: testenv.Rand(t), dir: mount.Dir, files: map[string]string{}, lost: map[string]bool{}}
+	m = &filesModel{t: t, ctx: ctx, d: d, rng: testenv.Rand(t), dir: mount.Dir, files: map[string]string{}, lost: map[string]bool{}}
+	return m, mount.Close
+}
+
+func testFileSearch(t *testing.T, system string) {
+	m, unmount := newFilesModel(t, system)
+	ctx, d := m.ctx, m.d
+
 	changing := []string{"a", "b", "docs/it's $HOME", "docs/-c", "docs/d", "docs/e"}
 	m.must(os.Mkdir(filepath.Join(m.dir, "docs"), 0o755))
 	m.must(os.Mkdir(filepath.Join(m.dir, "tree"), 0o755))
@@ -317,7 +347,7 @@ func testFileSearch(t *testing.T, system string) {
 		m.endSecond(i == seconds-2)
 	}
 
-	m.must(mount.Close())
+	m.must(unmount())
 	weir(t, ctx, d, "wait", "v")
 	awaitRetention(t, ctx, d, "v")
 
@@ -326,12 +356,84 @@ func testFileSearch(t *testing.T, system string) {
 		m.check(name)
 	}
 
-	leaf, err := os.ReadFile(filepath.Join(m.paste("/tree"), "tree", "leaf"))
-	if err != nil || string(leaf) != m.seconds[0].files["tree/leaf"] {
-		t.Errorf("the directory has come back without its file: %v", err)
+	if m.getOffered("weir snapshot find v /tree", "tree/leaf") != m.seconds[0].files["tree/leaf"] {
+		t.Error("the directory has come back with another file")
 	}
 
 	m.checkTimesAsPoints()
-	wants(t, declined(t, ctx, d, 4, "snapshot", "find", "v", "/never"), "is in none of the", "not seen")
+	wants(t, declined(t, ctx, d, 4, "snapshot", "find", "v", "/never"), "is in none of the", "in no second of the journal")
 	declined(t, ctx, d, 2, "snapshot", "find", "v@s0", "/a")
+}
+
+// The search offers the version before a loss of several steps, also if no stored point has it, and after
+// the volume has moved to another group (guarantee G44).
+//
+//weir:extra
+func TestFileSearchFindsTheLastGoodVersion(t *testing.T) {
+	clock, offset := filepath.Join(t.TempDir(), "clock"), time.Duration(0)
+	passMinutes := func(minutes time.Duration) {
+		offset += minutes * time.Minute
+		if err := errors.Join(os.WriteFile(clock+".next", []byte(offset.String()), 0o600), os.Rename(clock+".next", clock)); err != nil {
+			t.Fatal(err)
+		}
+		finishSecond()
+	}
+	passMinutes(0)
+
+	m, unmount := newFilesModel(t, "ext4", "WEIR_TEST_CLOCK="+clock)
+	m.endSecond(false) // the journal begins after the first point of a group
+
+	m.must(os.Mkdir(filepath.Join(m.dir, "docs"), 0o755))
+	m.write("docs/dump", 1024)
+	m.write("invoice", 64) // a namesake of the short-lived file
+	m.endSecond(false)
+	oldest := m.files["docs/dump"]
+
+	passMinutes(5)
+	for name, size := range map[string]int{"docs/dump": 100 << 10, "docs/secret": 8192, "docs/large": 3 << 20, "docs/touched": 2 << 20} {
+		m.write(name, size)
+	}
+	m.endSecond(true)
+
+	passMinutes(5)
+	m.write("docs/invoice", 4096)
+	m.endSecond(false)
+	good := maps.Clone(m.files)
+
+	m.remove("docs/invoice")
+	m.overwrite("docs/large")
+	m.must(os.Chtimes(filepath.Join(m.dir, "docs/touched"), time.Time{}, time.Unix(1, 0)))
+	for step := range 3 {
+		m.write("docs/dump", (step+1)*150<<10)
+		m.overwrite("docs/secret")
+		m.endSecond(false)
+	}
+	m.must(os.Rename(filepath.Join(m.dir, "docs/secret"), filepath.Join(m.dir, "docs/secret.locked")))
+	m.endSecond(true)
+
+	m.must(unmount())
+	weir(t, m.ctx, m.d, "wait", "v")
+	awaitRetention(t, m.ctx, m.d, "v")
+
+	earlier := m.points()
+	m.wantPoints(earlier, m.find("/docs/invoice"))
+	if found := m.find("/docs/touched").Found; found != nil {
+		t.Errorf("a new modification time counts as a loss: %+v", found)
+	}
+
+	check := func() {
+		for _, name := range []string{"invoice", "dump", "secret", "large"} {
+			if m.getOffered("weir snapshot find v /mnt/files/docs/"+name, name) != good["docs/"+name] {
+				t.Errorf("the search does not offer the good version of %s: %+v", name, m.find("/docs/"+name).Found)
+			}
+		}
+		if m.getOffered(m.find("/docs/dump").Found.Earlier, "dump") != oldest {
+			t.Error("the search further back does not offer the version before the good one")
+		}
+	}
+	check()
+
+	weir(t, m.ctx, m.d, "group", "create", "other")
+	weir(t, m.ctx, m.d, "volume", "move", "v", "--group", "other")
+	check()
 }
