@@ -21,6 +21,10 @@ type answer struct {
 	idle   *time.Timer // calls cancel
 	filled []byte      // the start of the next part; used only by the writer
 
+	work     context.Context         // of the query's function; ends with ctx or stop
+	stop     context.CancelCauseFunc // makes the query fail with the cause
+	computed chan struct{}           // closed when the function has returned
+
 	mu struct {
 		sync.Mutex
 		changed  chan struct{}     // closed and replaced when a waiter may continue
@@ -35,8 +39,9 @@ type answer struct {
 }
 
 func newAnswer() *answer {
-	a := &answer{}
+	a := &answer{computed: make(chan struct{})}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
+	a.work, a.stop = context.WithCancelCause(a.ctx)
 	a.idle = time.AfterFunc(idleMax, a.cancel)
 	a.mu.changed = make(chan struct{})
 	a.mu.parts = map[uint64][]byte{}
@@ -54,13 +59,13 @@ func (a *answer) Write(p []byte) (int, error) {
 	defer a.mu.Unlock()
 
 	for a.filled = append(a.filled, p...); len(a.filled) > partBytes; a.filled = a.filled[partBytes:] {
-		if !a.awaitLocked(a.ctx, func() bool { return a.mu.written <= a.mu.wanted+partsAhead }) {
+		if !a.awaitLocked(a.work, func() bool { return a.mu.written <= a.mu.wanted+partsAhead }) {
 			break
 		}
 		a.addLocked(a.filled[:partBytes])
 	}
 
-	if err := a.ctx.Err(); err != nil {
+	if err := a.work.Err(); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -73,6 +78,9 @@ func (a *answer) finish(err error) {
 
 	if a.ctx.Err() != nil {
 		return // a caller that is still there starts the query again
+	}
+	if a.work.Err() != nil && err != nil {
+		err = context.Cause(a.work)
 	}
 	if err != nil {
 		a.mu.problem, _ = json.Marshal(api.ProblemOf(err)) // it has only text and a number

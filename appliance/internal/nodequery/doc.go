@@ -10,6 +10,10 @@
 // by computing the answer again. The checksum of the stream detects an answer that has come out
 // differently.
 //
+// A node limits the number of queries, in all and for each gateway, and stops queries that take it
+// above its memory. A function must therefore return soon after its context has ended. It must parse
+// file systems only in its own goroutine, where the Server recovers from a panic.
+//
 // The node's port checks the caller's right to the points of a request. A function must therefore
 // take groups and points only from Request.Points, and never from its input.
 package nodequery

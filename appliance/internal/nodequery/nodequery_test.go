@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,6 +27,8 @@ import (
 // of a query therefore counts its sequential calls.
 const roundTrip = 100 * time.Millisecond
 
+const testMemoryBytes = 128 << 20
+
 var testPoints = []*rpc.Point{{Group: bytes.Repeat([]byte{1}, 16)}}
 
 // testNode answers the query "noise", whose content is as long as its input says.
@@ -42,7 +45,7 @@ func noise(seed byte, n int64) io.Reader { return io.LimitReader(rand.NewChaCha8
 func newTestNode(t *testing.T, seed byte) *testNode {
 	n := &testNode{seed: seed}
 	n.query = Query[int64, string]{Name: "noise", Run: n.run}
-	n.Server = NewServer(0, slog.New(slog.DiscardHandler), n.query.Handler())
+	n.Server = NewServer(testMemoryBytes, slog.New(slog.DiscardHandler), n.query.Handler())
 	n.Start(new(cluster.Client))
 	t.Cleanup(func() { n.Close() })
 	return n
@@ -56,12 +59,28 @@ func (n *testNode) run(ctx context.Context, r Request, size int64) (string, Cont
 		r.Report(api.Progress{What: "searching"})
 		<-ctx.Done()
 		return "", nil, ctx.Err()
+	case -3:
+		return "", nil, hoard(ctx)
 	}
 
 	return "result", func(w io.Writer) error {
 		_, err := io.Copy(w, io.TeeReader(noise(n.seed, size), n))
 		return errors.Join(err, n.failure)
 	}, nil
+}
+
+// hoard keeps allocating until ctx ends, or it has twice the node's memory.
+func hoard(ctx context.Context) error {
+	const stepBytes = 16 << 20
+	var kept [][]byte
+	for len(kept) < 2*testMemoryBytes/stepBytes && ctx.Err() == nil {
+		kept = append(kept, make([]byte, stepBytes))
+		runtime.GC()
+		time.Sleep(memoryPoll)
+	}
+
+	runtime.KeepAlive(kept)
+	return ctx.Err()
 }
 
 func (n *testNode) Write(p []byte) (int, error) {
@@ -259,5 +278,20 @@ func TestOneGatewayCannotExhaustTheNode(t *testing.T) {
 		content := lineTo(node, "other").mustOpen(t, 1<<20)
 		defer content.Close()
 		wantNoise(t, content, 1<<20)
+	})
+}
+
+func TestQueryCannotExhaustTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 8 << 20
+		node := newTestNode(t, 0)
+		earlier := lineTo(node, "other").mustOpen(t, size)
+		defer earlier.Close()
+
+		_, err := lineTo(node, "greedy").open(t.Context(), -3, nil)
+		if !errors.Is(err, api.ErrConflict) {
+			t.Errorf("a query that takes twice the node's memory: %v", err)
+		}
+		wantNoise(t, earlier, size)
 	})
 }

@@ -36,15 +36,19 @@ const (
 
 // Server answers the queries of gateways. It is safe for concurrent use.
 type Server struct {
-	handlers []Handler
-	limit    int // of the queries at a time
-	log      *slog.Logger
-	running  sync.WaitGroup
+	handlers    []Handler
+	memoryBytes int64 // of the process
+	limit       int   // of the queries at a time
+	log         *slog.Logger
+	running     sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
 		cluster *cluster.Client // nil before Start and after Close
 		answers map[answerKey]*answer
+
+		computing []*answer // those whose function runs, oldest first
+		isGuarded bool      // guardMemory runs
 	}
 }
 
@@ -59,7 +63,12 @@ type answerKey struct {
 
 // NewServer returns a Server for a process with the given memory. It answers only after Start.
 func NewServer(memoryBytes int64, log *slog.Logger, handlers ...Handler) *Server {
-	s := &Server{handlers: handlers, limit: int(min(max(memoryBytes/queryMemoryBytes, queriesMin), queriesMax)), log: log}
+	s := &Server{
+		handlers:    handlers,
+		memoryBytes: memoryBytes,
+		limit:       int(min(max(memoryBytes/queryMemoryBytes, queriesMin), queriesMax)),
+		log:         log,
+	}
 	s.mu.answers = map[answerKey]*answer{}
 	return s
 }
@@ -184,19 +193,33 @@ func (s *Server) admit(key answerKey, handler Handler, r *rpc.AnswerRequest) (_ 
 
 	a := newAnswer()
 	s.mu.answers[key] = a
-	request := Request{Cluster: s.mu.cluster, Points: r.GetPoints(), Report: a.report}
+	s.mu.computing = append(s.mu.computing, a)
+	if !s.mu.isGuarded {
+		s.mu.isGuarded = true
+		s.running.Go(s.guardMemory)
+	}
 
-	// A query counts until its function has returned, and its parts are no longer needed.
+	request := Request{Cluster: s.mu.cluster, Points: r.GetPoints(), Report: a.report}
 	s.running.Go(func() {
 		a.finish(s.compute(handler, request, r.GetInput(), a))
-		<-a.ctx.Done()
-		a.idle.Stop()
-
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.mu.answers, key)
+		s.retire(key, a)
 	})
 	return a, true, nil
+}
+
+// retire follows the function of a query. The query counts until its parts are no longer needed.
+func (s *Server) retire(key answerKey, a *answer) {
+	s.mu.Lock()
+	s.mu.computing = slices.DeleteFunc(s.mu.computing, func(other *answer) bool { return other == a })
+	s.mu.Unlock()
+	close(a.computed)
+
+	<-a.ctx.Done()
+	a.idle.Stop()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.mu.answers, key)
 }
 
 // compute writes the answer to a query.
@@ -215,7 +238,7 @@ func (s *Server) compute(handler Handler, r Request, input []byte, a *answer) (e
 	}
 
 	// The content before a failure is delivered too.
-	writeErr := handler.write(a.ctx, r, input, encoder)
+	writeErr := handler.write(a.work, r, input, encoder)
 	closeErr := encoder.Close()
 	if writeErr != nil {
 		return writeErr

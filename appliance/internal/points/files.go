@@ -32,7 +32,7 @@ type fileSystemCache struct {
 	mu struct {
 		sync.Mutex
 		id     [16]byte
-		files  *origin.Files
+		files  *fileSystems
 		expiry *time.Timer
 	}
 }
@@ -47,12 +47,15 @@ func (r *fileSystemCache) use(ctx context.Context, d *guestVolume, look func(*or
 		}
 	}
 
-	err = look(files)
-	r.put(d.ID(), files)
+	files.reads = ctx
+	err = look(files.Files)
+	if ctx.Err() == nil { // the call may have been stopped to free memory
+		r.put(d.ID(), files)
+	}
 	return err
 }
 
-func (r *fileSystemCache) take(id [16]byte) (files *origin.Files) {
+func (r *fileSystemCache) take(id [16]byte) (files *fileSystems) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.id == id {
@@ -61,7 +64,7 @@ func (r *fileSystemCache) take(id [16]byte) (files *origin.Files) {
 	return files
 }
 
-func (r *fileSystemCache) put(id [16]byte, files *origin.Files) {
+func (r *fileSystemCache) put(id [16]byte, files *fileSystems) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -122,13 +125,35 @@ func (d *guestVolume) disks() []*pointdev.Device {
 	return append([]*pointdev.Device{d.Device}, d.others...)
 }
 
-func (d *guestVolume) openFiles(ctx context.Context) (*origin.Files, error) {
+// fileSystems are those of a guestVolume.
+type fileSystems struct {
+	*origin.Files
+	reads context.Context // no disk can be read once it has ended, which stops every parser
+}
+
+// stoppableView is a disk of fileSystems.
+type stoppableView struct {
+	disk fs.View
+	of   *fileSystems
+}
+
+func (v stoppableView) ReadAt(p []byte, off int64) error {
+	if err := v.of.reads.Err(); err != nil {
+		return err
+	}
+	return v.disk.ReadAt(p, off)
+}
+
+func (d *guestVolume) openFiles(ctx context.Context) (_ *fileSystems, err error) {
+	files := &fileSystems{reads: ctx}
 	var disks []layout.Disk
 	for _, x := range d.disks() {
 		name, _, _ := strings.Cut(x.Name, "@")
-		disks = append(disks, layout.Disk{View: pointdev.NewReadAhead(x), Name: name, Size: x.Size()})
+		disks = append(disks, layout.Disk{View: stoppableView{pointdev.NewReadAhead(x), files}, Name: name, Size: x.Size()})
 	}
-	return origin.OpenMachine(ctx, disks)
+
+	files.Files, err = origin.OpenMachine(ctx, disks)
+	return files, err
 }
 
 // explain adds advice to the error for a path that is ambiguous, or below a mount that cannot be
@@ -315,10 +340,12 @@ type openedPath struct {
 // the content is read while others browse.
 func openPath(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (openedPath, error) {
 	d.endReadsWith(ctx)
-	files, err := d.openFiles(ctx)
+	systems, err := d.openFiles(ctx)
 	if err != nil {
 		return openedPath{}, err
 	}
+
+	files := systems.Files
 	if image, err := d.findImage(files, path); image != nil || err != nil {
 		return openedPath{image: image}, err
 	}
@@ -355,7 +382,11 @@ func (s *Reader) PointFile(ctx context.Context, in calls.ReadPointFileIn) (io.Re
 
 	input := pathInput{volumeNames: d.names, Path: []byte(in.Path), IgnoreJournal: in.IgnoreJournal, Off: in.Off, Len: in.Len}
 	if s.cluster.LocalNode != nil {
-		return openFilePart(ctx, d, input)
+		part, err := openFilePart(ctx, d, input)
+		if err != nil {
+			return nil, 0, err
+		}
+		return admin.NewContentReader(ctx, part.file, part.off, part.n), part.n, nil
 	}
 
 	n, content, err := fileQuery.Open(ctx, s.cluster, input, d.Point)
@@ -371,25 +402,42 @@ func fileAtNode(ctx context.Context, r nodequery.Request, in pathInput) (int64, 
 		return 0, nil, err
 	}
 
-	content, n, err := openFilePart(ctx, d, in)
-	return n, func(w io.Writer) error {
-		defer content.Close()
-		_, err := io.Copy(w, content)
-		return err
-	}, err
+	part, err := openFilePart(ctx, d, in)
+	return part.n, part.write, err
 }
 
-func openFilePart(ctx context.Context, d *guestVolume, in pathInput) (io.ReadCloser, int64, error) {
+// filePart is the n bytes at off of a file.
+type filePart struct {
+	file   admin.FileContent
+	off, n int64
+}
+
+func openFilePart(ctx context.Context, d *guestVolume, in pathInput) (filePart, error) {
 	file, err := openFile(ctx, d, string(in.Path), in.IgnoreJournal)
 	if err != nil {
-		return nil, 0, err
+		return filePart{}, err
 	}
 
 	off, n, err := calls.Part{Off: in.Off, Len: in.Len}.Within(file.Size())
-	if err != nil {
-		return nil, 0, err
+	return filePart{file, off, n}, err
+}
+
+// fileStepBytes is how much of a file a node reads at a time.
+const fileStepBytes = 1 << 20
+
+// write implements nodequery.Content.
+func (p filePart) write(w io.Writer) error {
+	buffer := make([]byte, min(p.n, fileStepBytes))
+	for done := int64(0); done < p.n; done += fileStepBytes {
+		step := buffer[:min(p.n-done, fileStepBytes)]
+		if err := p.file.ReadAt(step, p.off+done); err != nil {
+			return err
+		}
+		if _, err := w.Write(step); err != nil {
+			return err
+		}
 	}
-	return admin.NewContentReader(ctx, file, off, n), n, nil
+	return nil
 }
 
 func openFile(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (admin.FileContent, error) {

@@ -77,11 +77,12 @@ func (s *fileSearch) read(ctx context.Context, p *rpc.PointInfo, neighbors []sam
 	}
 	defer cancel()
 
-	files, err := volume.openFiles(ctx)
+	systems, err := volume.openFiles(ctx)
 	if err != nil {
 		return seen, err
 	}
 
+	files := systems.Files
 	s.hasFileSystem = s.hasFileSystem || files.FileSystem() != ""
 	if why := files.ReplayWarning(); why != "" {
 		s.note("Some points may show a change too late: %s.", why)
