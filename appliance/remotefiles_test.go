@@ -103,6 +103,9 @@ func TestGatewayGetsOnlyTheResult(t *testing.T) {
 	reader := points.NewReader(s.proc, client, s.groups, s.pins)
 	inspector := inspect.New(s.proc, client, countedGroups{s.groups, client.Calls}, s.pins)
 
+	var account rpc.Account
+	ctx = rpc.WithAccount(ctx, &account)
+
 	for _, x := range []struct {
 		what     string
 		bytesMax int
@@ -150,10 +153,12 @@ func TestGatewayGetsOnlyTheResult(t *testing.T) {
 	} {
 		lookups.calls.Store(0)
 		before := traffic.Received.Load()
+		tripsBefore := account.RoundTrips()
 		isRight, err := x.do()
 
 		received := int(traffic.Received.Load() - before)
-		t.Logf("%s: %d other calls, %d bytes", x.what, lookups.calls.Load(), received)
+		trips := account.RoundTrips() - tripsBefore
+		t.Logf("%s: %d round trips, %d other calls, %d bytes", x.what, trips, lookups.calls.Load(), received)
 		if err != nil || !isRight {
 			t.Errorf("%s has a wrong result: %v", x.what, err)
 		}

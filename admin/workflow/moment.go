@@ -18,13 +18,20 @@ func FindMoment(ctx context.Context, d *client.Client, groups []string, name str
 		return m, nil, err
 	}
 
-	others = slices.Clone(m.Points)
-	for _, group := range groups {
+	points, err := EachGroup(ctx, groups, func(ctx context.Context, group string) (api.Snapshot, error) {
 		p, err := d.Snapshot(ctx, group, name)
 		if err != nil {
-			return m, nil, fmt.Errorf("group %s: %w", group, err)
+			return p, fmt.Errorf("group %s: %w", group, err)
 		}
-		same := func(o api.Snapshot) bool { return o.GroupID == p.GroupID }
+		return p, nil
+	})
+	if err != nil {
+		return m, nil, err
+	}
+
+	others = slices.Clone(m.Points)
+	for i, group := range groups {
+		same := func(o api.Snapshot) bool { return o.GroupID == points[i].GroupID }
 		if !slices.ContainsFunc(m.Points, same) {
 			return m, nil, api.Advise(fmt.Errorf("%w: the points %s of %s and %s are not from the same moment", api.ErrConflict, name, groups[0], group),
 				"use them one by one")

@@ -18,9 +18,6 @@ type VolumeWaiter interface {
 	Wait(ctx context.Context, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error)
 }
 
-// concurrentWaitsMax keeps the calls of WaitForVolumes below the daemon's limit for one caller.
-const concurrentWaitsMax = 16
-
 // WaitForVolume waits until the writes to a volume so far are committed and on its standby disks. A
 // limit of 0 means none. If ctx ends first, the daemon gives no reason, so the error includes the
 // last progress message.
@@ -51,7 +48,7 @@ func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit
 	results, errs := make([]api.WaitResult, len(volumes)), make([]error, len(volumes))
 	var done atomic.Int64
 	var work errgroup.Group
-	work.SetLimit(concurrentWaitsMax)
+	work.SetLimit(parallelRequests)
 
 	for i, name := range volumes {
 		work.Go(func() error {

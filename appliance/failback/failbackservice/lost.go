@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failback"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -57,18 +58,20 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 		FailbackScope: in.FailbackScope,
 		Stage:         api.StageWaiting,
 		Started:       time.Now().UTC(),
+		Effects:       make([]string, len(groups)),
+	}
+
+	errs := make([]error, len(groups))
+	daemon.InParallel(len(groups), func(i int) {
+		run.Effects[i], errs[i] = s.checkStranded(ctx, groups[i])
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return api.FailbackRun{}, err
 	}
 
 	var points []string // the effects contain times that are only estimates
 	for _, g := range groups {
-		effect, err := s.checkStranded(ctx, g)
-		if err != nil {
-			return api.FailbackRun{}, err
-		}
-
 		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil))
-		run.Effects = append(run.Effects, effect)
-
 		run.Machines = append(run.Machines, api.FailbackMachine{
 			Name:    g.Name,
 			GroupID: g.id(),

@@ -180,6 +180,17 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 		return g.Path.ID(), g.Name, nil
 	}
 
+	// A UUID takes precedence, because a gateway can choose any name.
+	if id, err := ident.ParseUUID(name); err == nil {
+		st, err := s.Cluster.Calls.Status(ctx, &rpc.StatusRequest{Only: id[:]})
+		if err != nil {
+			return ident.GroupID{}, "", apierr.FromCluster(err)
+		}
+		if g := cluster.GroupByID(st, name); g != nil {
+			return ident.GroupID{UUID: id}, g.GetName(), nil
+		}
+	}
+
 	st, err := s.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return ident.GroupID{}, "", apierr.FromCluster(err)
@@ -187,16 +198,12 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 
 	var found []*rpc.GroupStatus
 	for _, g := range st.GetGroups() {
-		if describe.UUID(g.GetGroup()) == name { // a UUID takes precedence, because a gateway can choose any name
-			found = []*rpc.GroupStatus{g}
-			break
-		}
 		if g.GetName() == name || describe.GroupName(g) == name {
 			found = append(found, g)
 		}
 	}
 
-	if g := describe.FindMachine(st.GetGroups(), name); g != nil && (len(found) != 1 || describe.Retired(found[0]) && describe.UUID(found[0].GetGroup()) != name) {
+	if g := describe.FindMachine(st.GetGroups(), name); g != nil && (len(found) != 1 || describe.Retired(found[0])) {
 		found = []*rpc.GroupStatus{g}
 	}
 	if current := slices.DeleteFunc(slices.Clone(found), describe.Retired); len(current) > 0 {

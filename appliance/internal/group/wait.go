@@ -120,10 +120,11 @@ func (g *Group) CheckCommitting() error {
 	return nil
 }
 
-// AwaitDisks waits until every standby disk of a volume has reached point or a later one, and
+// AwaitDisks waits until every standby disk of some volumes has reached point or a later one, and
 // returns the disks. It fails if a disk needs an operator.
-func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
-	return g.awaitDisks(ctx, point, func(ctx context.Context) ([]api.Disk, error) { return g.DisksOf(ctx, volume) }, report)
+func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, report func(api.Progress),
+	volumes ...ident.VolumeID) ([]api.Disk, error) {
+	return g.awaitDisks(ctx, point, func(ctx context.Context) ([]api.Disk, error) { return g.DisksOf(ctx, volumes...) }, report)
 }
 
 // AwaitAllDisks is like AwaitDisks for all volumes, and needs no more round trips than that.
@@ -215,13 +216,18 @@ func (g *Group) PointOrResent(point ident.Point) ident.Point {
 	return point
 }
 
-// DisksOf requests the standby disks of one volume from the cluster.
-func (g *Group) DisksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk, error) {
+// DisksOf requests the standby disks of some volumes from the cluster. The result has the order of the
+// volumes.
+func (g *Group) DisksOf(ctx context.Context, volumes ...ident.VolumeID) ([]api.Disk, error) {
 	all, err := g.Disks.List(ctx)
+
 	var out []api.Disk
-	for _, d := range all {
-		if d.VolumeID == volume.String() {
-			out = append(out, d)
+	for _, volume := range volumes {
+		id := volume.String()
+		for _, d := range all {
+			if d.VolumeID == id {
+				out = append(out, d)
+			}
 		}
 	}
 	return out, err

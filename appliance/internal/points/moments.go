@@ -140,24 +140,32 @@ func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others 
 		return nil, apierr.FromCluster(err)
 	}
 
-	for _, id := range r.GetGroups() {
-		_, name, err := s.groups.ID(ctx, describe.UUID(id))
-		if errors.Is(err, api.ErrNotFound) {
-			continue
-		}
+	ids := r.GetGroups()
+	others = make([]groupPoint, len(ids))
+	errs := make([]error, len(ids))
+	daemon.InParallel(len(ids), func(i int) {
+		others[i], errs[i] = s.siblingIn(ctx, ids[i], p.GetName())
+	})
 
-		var o *rpc.PointInfo
-		if err == nil {
-			o, err = cluster.FindPoint(ctx, s.cluster.Calls, id, p.GetName())
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(others, func(o groupPoint) bool { return o.PointInfo == nil }), nil
+}
 
-		others = append(others, groupPoint{name, o})
+// siblingIn returns the named point of a group, or the zero value if this process does not know the
+// group.
+func (s *Catalog) siblingIn(ctx context.Context, group []byte, point string) (groupPoint, error) {
+	_, name, err := s.groups.ID(ctx, describe.UUID(group))
+	if errors.Is(err, api.ErrNotFound) {
+		return groupPoint{}, nil
+	}
+	if err != nil {
+		return groupPoint{}, err
 	}
 
-	return others, nil
+	p, err := cluster.FindPoint(ctx, s.cluster.Calls, group, point)
+	return groupPoint{name, p}, err
 }
 
 // checkNotInMoment refuses to delete or rename a single point of a moment.
@@ -201,13 +209,22 @@ const momentTimeout = 2 * time.Minute
 func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Moment, err error) {
 	ctx, timer := stall.WithLimit(ctx, momentTimeout)
 	defer timer.Stop()
+
 	all, err := s.momentOf(ctx, group, point)
-	for _, p := range all {
-		stall.Progress(ctx)
-		out.Name, out.Points = p.GetName(), append(out.Points, s.describe(p.group, p.PointInfo, false, s.suspectPoints(ctx, p.GetPoint().GetGroup())))
+	if err != nil {
+		return out, timer.Explain(err)
 	}
+
+	out.Name = all[0].GetName()
+	out.Points = make([]api.Snapshot, len(all))
+	daemon.InParallel(len(all), func(i int) {
+		stall.Progress(ctx)
+		p := all[i]
+		out.Points[i] = s.describe(p.group, p.PointInfo, false, s.suspectPoints(ctx, p.GetPoint().GetGroup()))
+	})
+
 	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
-	return out, timer.Explain(err)
+	return out, nil
 }
 
 // DeleteMoment implements admin.Moments. It deletes the requested point last, so that an
@@ -222,22 +239,30 @@ func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	return timer.Explain(err)
 }
 
-// dropTogether deletes the points in order, unless one of them is locked or pinned. label names
-// them in messages.
+// dropTogether deletes the points, unless one of them is locked or pinned. It deletes the last one
+// after all others. label names them in messages.
 func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string, cause deletionCause) error {
-	for _, p := range all {
-		stall.Progress(ctx)
-		if err := s.checkDeletable(ctx, p, label); err != nil {
-			return fmt.Errorf("group %s: %w", p.group, err)
-		}
+	if err := eachPoint(ctx, all, func(p groupPoint) error { return s.checkDeletable(ctx, p, label) }); err != nil {
+		return err
 	}
 
-	for _, p := range all {
-		stall.Progress(ctx)
-		if err := s.drop(ctx, p, cause); err != nil {
-			return fmt.Errorf("group %s: %w", p.group, err)
-		}
+	drop := func(p groupPoint) error { return s.drop(ctx, p, cause) }
+	last := len(all) - 1
+	if err := eachPoint(ctx, all[:last], drop); err != nil {
+		return err
 	}
+	return eachPoint(ctx, all[last:], drop)
+}
 
-	return nil
+// eachPoint calls do concurrently, so that the points share their round trips. It returns the error of
+// the first point that has one.
+func eachPoint(ctx context.Context, points []groupPoint, do func(groupPoint) error) error {
+	errs := make([]error, len(points))
+	daemon.InParallel(len(points), func(i int) {
+		stall.Progress(ctx)
+		if err := do(points[i]); err != nil {
+			errs[i] = fmt.Errorf("group %s: %w", points[i].group, err)
+		}
+	})
+	return cmp.Or(errs...)
 }

@@ -66,7 +66,7 @@ func (s *Policies) withQuota(ctx context.Context, group string, set *api.QuotaSe
 		}
 	}
 
-	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: id.UUID[:]})
 	if err != nil {
 		return api.Quota{}, apierr.FromCluster(err)
 	}

@@ -103,12 +103,12 @@ func (s *Policies) requestedRule(ctx context.Context, in api.RetentionSet) (_ ap
 		return r, false, err
 	}
 
-	st, err := s.cluster.Refresh(ctx)
+	st, err := s.cluster.Calls.Status(ctx, &rpc.StatusRequest{NoGroups: true})
 	ofCluster, builtIn := describe.Retention(st.GetDefaults().GetRule()), DefaultRetention()
 	if st.GetDefaults().GetRuleChosen() || ofCluster.Counts() == builtIn.Counts() {
 		return ofCluster, true, nil
 	}
-	return builtIn, false, err
+	return builtIn, false, apierr.FromCluster(err)
 }
 
 func (s *Policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {

@@ -84,12 +84,16 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 // findAtNode also accepts GATEWAY/GROUP in a process that is both a node and a gateway.
 func (s *Policies) findAtNode(ctx context.Context, calls rpc.ProviderClient, name string) (ident.GroupID, error) {
 	id, _, unknown := s.groups.ID(ctx, name)
+	if !errors.Is(unknown, api.ErrNotFound) {
+		return id, unknown
+	}
+
 	st, err := calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return id, apierr.FromCluster(err)
 	}
 	found := slices.DeleteFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return describe.GroupName(g) != name })
-	if errors.Is(unknown, api.ErrNotFound) && len(found) == 1 {
+	if len(found) == 1 {
 		id, unknown = rpc.ToGroup(found[0].GetGroup())
 	}
 	return id, unknown

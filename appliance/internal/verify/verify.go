@@ -414,7 +414,7 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 		return api.WaitResult{}, err
 	}
 
-	disks, err := g.AwaitDisks(ctx, point, v.ID(), report)
+	disks, err := g.AwaitDisks(ctx, point, report, v.ID())
 	if v.Handle().Volume() != v { // the volume has moved to another group, with its disks
 		return s.Wait(ctx, volume, report)
 	}

@@ -105,7 +105,7 @@ func (s *Service) detachDisks(ctx context.Context, g *group.Group, v *intercept.
 	if err != nil {
 		return err
 	}
-	if _, err := g.Cluster.Refresh(ctx); err != nil {
+	if _, err := g.Cluster.RefreshGroup(ctx, id); err != nil {
 		return err
 	}
 	return s.groups.DetachOrphanedDisks(ctx, g)

@@ -369,23 +369,20 @@ func (x revertRun) revertMachine(ctx context.Context) []string {
 	return []string{api.Step("the machine definition was reverted too; to see it, run", "weir group machine "+shell.Word(x.g.Name))}
 }
 
-func (x revertRun) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) (all []api.Disk, err error) {
+func (x revertRun) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) ([]api.Disk, error) {
 	point, err := x.g.AwaitCommit(ctx, end, x.report)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, told := range volumes {
-		v, err := x.g.Volume(told.Name)
+	var ids []ident.VolumeID
+	for _, reverted := range volumes {
+		v, err := x.g.Volume(reverted.Name)
 		if err != nil {
 			return nil, err
 		}
-		disks, err := x.g.AwaitDisks(ctx, point, v.ID(), x.report)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, disks...)
+		ids = append(ids, v.ID())
 	}
 
-	return all, nil
+	return x.g.AwaitDisks(ctx, point, x.report, ids...)
 }

@@ -326,5 +326,5 @@ func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.to.AwaitDisks(ctx, point, m.id, m.report)
+	return m.to.AwaitDisks(ctx, point, m.report, m.id)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -130,13 +131,15 @@ func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volum
 		return nil, nil
 	}
 
-	for _, g := range st.Groups {
-		// A scope does not exclude the other groups of the same gateway, because a restore can
-		// rename a group.
-		if g.ID == at.Group || g.Kept != nil && g.Kept.LockedPoints == 0 || !inScope(g, scope) && !sameGateway(g, st.Groups[chosen]) {
-			continue
-		}
+	// A scope does not exclude the other groups of the same gateway, because a restore can rename a
+	// group.
+	candidates := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool {
+		hasNoLocks := g.Kept != nil && g.Kept.LockedPoints == 0
+		isRelated := inScope(g, scope) || sameGateway(g, st.Groups[chosen])
+		return g.ID == at.Group || hasNoLocks || !isRelated
+	})
 
+	isLocked, err := workflow.EachGroup(ctx, candidates, func(ctx context.Context, g api.Group) (_ bool, err error) {
 		points := make([]api.Snapshot, 1)
 		if at.Point == "" {
 			points, _, err = PointQuery{Budget: DefaultBudget}.Fetch(ctx, d, g.ID)
@@ -145,14 +148,19 @@ func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volum
 		}
 
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
-			return nil, api.Advise(fmt.Errorf("looking for volume %q in the locked points of group %s: %w", name, g.FullName(), err),
+			return false, api.Advise(fmt.Errorf("looking for volume %q in the locked points of group %s: %w", name, g.FullName(), err),
 				"name its group by the UUID: UUID/%s", name)
 		}
+		return slices.ContainsFunc(points, lockedWith(name)), nil
+	})
+	if err != nil {
+		return nil, err
+	}
 
-		if slices.ContainsFunc(points, lockedWith(name)) {
+	for i, g := range candidates {
+		if isLocked[i] {
 			found = append(found, g)
 		}
 	}
-
 	return found, nil
 }

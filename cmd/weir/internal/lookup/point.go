@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/pointtime"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
@@ -213,7 +214,7 @@ func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found)
 	}
 
 	others := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.ID == present.ID || !sameGateway(g, present) })
-	points, err := EachGroup(c.Context(), others, func(ctx context.Context, g api.Group) (api.Snapshot, error) {
+	points, err := workflow.EachGroup(c.Context(), others, func(ctx context.Context, g api.Group) (api.Snapshot, error) {
 		p, err := client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: g.ID, Time: f.Asked})
 		if errors.Is(err, api.ErrNotFound) {
 			return p, nil

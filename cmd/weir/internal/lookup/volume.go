@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
@@ -135,7 +136,7 @@ func onlyGroup(st api.Status, found []api.Group, volume string) (string, error) 
 
 func formerGroups(ctx context.Context, d *client.Client, st api.Status, scope, volume, point string) (found []api.Group, err error) {
 	groups := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return !inScope(g, scope) })
-	contains, err := EachGroup(ctx, groups, func(ctx context.Context, g api.Group) (bool, error) {
+	contains, err := workflow.EachGroup(ctx, groups, func(ctx context.Context, g api.Group) (bool, error) {
 		has, err := pointsContain(ctx, d, g.ID, volume, point)
 		if err != nil && len(st.Groups) > 1 {
 			err = api.Advise(fmt.Errorf("looking for volume %q in the points of group %s: %w", volume, g.FullName(), err), "name its group: GROUP/%s", volume)

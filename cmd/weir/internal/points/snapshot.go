@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/partial"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -184,7 +185,7 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 	}
 
 	query := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget, Volume: l.volume}
-	listings, err := lookup.EachGroup(c.Context(), groups, func(ctx context.Context, group string) (listing, error) {
+	listings, err := workflow.EachGroup(c.Context(), groups, func(ctx context.Context, group string) (listing, error) {
 		points, more, err := query.Fetch(ctx, d, group)
 		if err == nil {
 			return listing{points: points, more: more}, nil

@@ -1,0 +1,93 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// wantRoundTrips fails unless an operation makes at most the given number of calls in sequence. On a busy
+// computer, a call may be answered before a concurrent one has begun. That only raises the count, so one
+// attempt within the limit is proof. prepare precedes each attempt.
+func wantRoundTrips(t *testing.T, what string, most int, prepare func(name string), do func(ctx context.Context, name string) error) {
+	t.Helper()
+	const attempts = 5
+
+	var counts []int
+	for i := range attempts {
+		name := fmt.Sprint(what, i)
+		prepare(name)
+
+		var account rpc.Account
+		if err := do(rpc.WithAccount(t.Context(), &account), name); err != nil {
+			t.Fatal(err)
+		}
+
+		counts = append(counts, account.RoundTrips())
+		if counts[i] > 0 && counts[i] <= most {
+			t.Logf("%s: %v round trips", what, counts)
+			return
+		}
+	}
+	t.Errorf("%s took %v round trips, want at most %d", what, counts, most)
+}
+
+// The groups of a moment share their round trips.
+func TestMomentRoundTrips(t *testing.T) {
+	const size = 16
+	c := testConfig(t)
+	var groups []string
+	for i := range size {
+		groups = append(groups, fmt.Sprint("g", i))
+		c.Groups = append(c.Groups, config.Group{Name: groups[i]})
+		c.Volumes = append(c.Volumes, config.Volume{Name: fmt.Sprint("v", i), Group: groups[i], Size: 1 << 20})
+	}
+
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+
+	create := func(name string) {
+		for _, v := range c.Volumes {
+			put(t, s, v.Name, blockOf(1), 0)
+		}
+		ending(t, nil)(s.points.CreateMoment(t.Context(), api.MomentCreate{Name: name, Groups: groups}))
+	}
+
+	wantRoundTrips(t, "show", size, create, func(ctx context.Context, name string) error {
+		moment, err := s.points.Moment(ctx, groups[0], name)
+		if err == nil && len(moment.Points) != size {
+			t.Errorf("the moment has %d points, want %d", len(moment.Points), size)
+		}
+		return err
+	})
+	wantRoundTrips(t, "delete", 2*size, create, func(ctx context.Context, name string) error {
+		return s.points.DeleteMoment(ctx, groups[0], name)
+	})
+}
+
+// A revert of all volumes compares them in turn, but waits for their standby disks together.
+func TestRevertWaitsOnceForAllDisks(t *testing.T) {
+	const size = 12
+	c := testConfig(t)
+	for i := range size {
+		c.Volumes = append(c.Volumes, config.Volume{Name: fmt.Sprint("v", i), Size: 1 << 20})
+	}
+
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+
+	change := func(name string) {
+		put(t, s, "v0", blockOf(1), 0)
+		ending(t, nil)(s.points.CreateSnapshot(t.Context(), api.DefaultGroup, name))
+		put(t, s, "v0", blockOf(2), 0)
+	}
+
+	wantRoundTrips(t, "revert", 3*size+4, change, func(ctx context.Context, name string) error {
+		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name}, quiet)
+		return err
+	})
+}
