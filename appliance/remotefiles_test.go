@@ -162,6 +162,9 @@ func TestGatewayGetsOnlyTheResult(t *testing.T) {
 		if err != nil || !isRight {
 			t.Errorf("%s has a wrong result: %v", x.what, err)
 		}
+		if isSmall := received < 1<<20; isSmall && trips > 25 {
+			t.Errorf("%s: want at most 25 round trips", x.what)
+		}
 		if lookups.calls.Load() > 1 || received == 0 || received > x.bytesMax {
 			t.Errorf("%s: want at most one other call and %d bytes", x.what, x.bytesMax)
 		}

@@ -99,6 +99,7 @@ func (s *Inspector) diffAtNode(ctx context.Context, r nodequery.Request, in diff
 			return out, nil, err
 		}
 		devices[i].EndReadsWith(ctx)
+		devices[i].UseNode(r.Cluster.LocalNode)
 	}
 
 	// The files of two points can take hundreds of megabytes.
@@ -110,7 +111,12 @@ func (s *Inspector) diffAtNode(ctx context.Context, r nodequery.Request, in diff
 	}
 	defer s.comparing.Release(1)
 
-	d := &differ{old: devices[0], new: devices[1], report: r.Report, rangesMax: int(s.proc.Memory.Total / memoryPerRange)}
+	d := &differ{
+		old:       devices[0],
+		new:       devices[1],
+		report:    r.Report,
+		rangesMax: int(s.proc.Memory.Total / memoryPerRange),
+	}
 	out, err = d.run(ctx, in.Volume, in.Limit)
 	return out, nil, err
 }
@@ -126,7 +132,9 @@ type differ struct {
 
 func (d *differ) run(ctx context.Context, volume string, limit int) (api.SnapshotDiff, error) {
 	out := api.SnapshotDiff{Volume: volume, From: describe.RPCPoint(d.old.Point), To: describe.RPCPoint(d.new.Point)}
-	was, now := pointdev.NewReadAhead(d.old), pointdev.NewReadAhead(d.new)
+	was := nodequery.Stoppable(pointdev.NewReadAhead(d.old), ctx.Err)
+	now := nodequery.Stoppable(pointdev.NewReadAhead(d.new), ctx.Err)
+
 	var err error
 	if d.known, err = classify.ReadMap(now, d.new.Size()); err != nil {
 		return out, fmt.Errorf("file system at %s: %w", d.new.Name, err)

@@ -128,20 +128,7 @@ func (d *guestVolume) disks() []*pointdev.Device {
 // fileSystems are those of a guestVolume.
 type fileSystems struct {
 	*origin.Files
-	reads context.Context // no disk can be read once it has ended, which stops every parser
-}
-
-// stoppableView is a disk of fileSystems.
-type stoppableView struct {
-	disk fs.View
-	of   *fileSystems
-}
-
-func (v stoppableView) ReadAt(p []byte, off int64) error {
-	if err := v.of.reads.Err(); err != nil {
-		return err
-	}
-	return v.disk.ReadAt(p, off)
+	reads context.Context // no disk can be read once it has ended
 }
 
 func (d *guestVolume) openFiles(ctx context.Context) (_ *fileSystems, err error) {
@@ -149,7 +136,8 @@ func (d *guestVolume) openFiles(ctx context.Context) (_ *fileSystems, err error)
 	var disks []layout.Disk
 	for _, x := range d.disks() {
 		name, _, _ := strings.Cut(x.Name, "@")
-		disks = append(disks, layout.Disk{View: stoppableView{pointdev.NewReadAhead(x), files}, Name: name, Size: x.Size()})
+		view := nodequery.Stoppable(pointdev.NewReadAhead(x), func() error { return files.reads.Err() })
+		disks = append(disks, layout.Disk{View: view, Name: name, Size: x.Size()})
 	}
 
 	files.Files, err = origin.OpenMachine(ctx, disks)
