@@ -26,6 +26,11 @@ func TestLostFile(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 
+	// The clock jumps between the changes of the file, so that they are separate losses.
+	clock := filepath.Join(t.TempDir(), "clock")
+	testenv.SetClock(t, clock, -6*time.Minute)
+	t.Setenv("WEIR_TEST_CLOCK", clock)
+
 	d := start(t, ctx, "up", "up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--volume", "files:17M")
 	run := func(args ...string) string {
 		out, err := harness.Run(ctx, args...)
@@ -45,8 +50,7 @@ func TestLostFile(t *testing.T) {
 	defer host.Close()
 
 	const block, imageSize = 4096, 16 << 20
-	dir := t.TempDir()
-	image := filepath.Join(dir, "image")
+	image := filepath.Join(t.TempDir(), "image")
 	sent := make([]byte, imageSize)
 	random := rand.NewChaCha8([32]byte{4})
 
@@ -82,7 +86,7 @@ func TestLostFile(t *testing.T) {
 	create := func(path string) string {
 		content := make([]byte, 50_000)
 		_, _ = random.Read(content)
-		source := filepath.Join(dir, filepath.Base(path))
+		source := filepath.Join(t.TempDir(), "content")
 		if err := os.WriteFile(source, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -99,11 +103,15 @@ func TestLostFile(t *testing.T) {
 	weir("snapshot", "create", "files@monday")
 	weir("snapshot", "retention", "files", "--keep-last", "2", "--keep-journal", "1h",
 		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
-	work(1)
+	testenv.SetClock(t, clock, -3*time.Minute)
+	work(2)
 
 	remove("/docs/contract.pdf")
 	lost := create("/docs/contract.pdf")
 	work(2)
+	testenv.SetClock(t, clock, 0)
+	work(2)
+
 	remove("/docs/contract.pdf")
 	work(4)
 

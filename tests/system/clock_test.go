@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -32,13 +31,7 @@ func (c *cluster) clockFile(name string) string { return filepath.Join(c.dir, na
 
 func (c *cluster) setClock(t *testing.T, name string, off time.Duration) {
 	t.Helper()
-	next := c.clockFile(name) + ".next" // so that no reader sees a partial file
-	if err := os.WriteFile(next, []byte(off.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(next, c.clockFile(name)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.SetClock(t, c.clockFile(name), off)
 }
 
 // mayFollow reports whether a point with time next may follow one with time before. Only a jump of

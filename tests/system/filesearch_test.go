@@ -373,9 +373,7 @@ func TestFileSearchFindsTheLastGoodVersion(t *testing.T) {
 	clock, offset := filepath.Join(t.TempDir(), "clock"), time.Duration(0)
 	passMinutes := func(minutes time.Duration) {
 		offset += minutes * time.Minute
-		if err := errors.Join(os.WriteFile(clock+".next", []byte(offset.String()), 0o600), os.Rename(clock+".next", clock)); err != nil {
-			t.Fatal(err)
-		}
+		testenv.SetClock(t, clock, offset)
 		finishSecond()
 	}
 	passMinutes(0)
