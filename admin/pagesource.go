@@ -178,8 +178,9 @@ func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path s
 	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
 }
 
-func (p pageSource) FindFile(ctx context.Context, group, volume, path string, report func(api.Progress)) (api.FileSearch, error) {
-	return p.backend.PointFiles.FindFile(ctx, calls.FindFileIn{Group: group, Volume: volume, Path: path}, report)
+func (p pageSource) FindFile(ctx context.Context, group, volume, path string, before time.Time,
+	report func(api.Progress)) (api.FileSearch, error) {
+	return p.backend.PointFiles.FindFile(ctx, calls.FindFileIn{Group: group, Volume: volume, Path: path, Before: before}, report)
 }
 
 func (p pageSource) MachineStatus(name string) (api.MachineStatus, error) {

@@ -209,8 +209,12 @@ func (f *fake) Moment(_ context.Context, _, point string) (api.Moment, error) {
 	return api.Moment{Name: point, Points: []api.Snapshot{{GroupID: "g1", Name: point}, {GroupID: "g2", Name: point}}}, nil
 }
 
-// FindFile finds a file that was deleted after the first point.
-func (f *fake) FindFile(_ context.Context, group, volume, path string, _ func(api.Progress)) (api.FileSearch, error) {
+// FindFile finds a file that was deleted after the first point, and has no earlier version.
+func (f *fake) FindFile(_ context.Context, group, volume, path string, before time.Time, _ func(api.Progress)) (api.FileSearch, error) {
+	if !before.IsZero() {
+		return api.FileSearch{Volume: volume, Path: path}, nil
+	}
+
 	all := points(group)
 	first, file := all[len(all)-1], api.PointFile{Path: path, Type: "file", Size: 5}
 	return api.FileSearch{

@@ -71,7 +71,7 @@ type Source interface {
 	// Runs lists the runs of a recovery plan, the newest first.
 	Runs(ctx context.Context, plan string) ([]api.Run, error)
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
-	FindFile(ctx context.Context, group, volume, path string, report func(api.Progress)) (api.FileSearch, error)
+	FindFile(ctx context.Context, group, volume, path string, before time.Time, report func(api.Progress)) (api.FileSearch, error)
 
 	// MachineList answers at once, even during an outage.
 	MachineList() (api.MachineList, error)

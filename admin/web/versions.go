@@ -33,8 +33,20 @@ func (s *Site) machineVersionsFragment() *page {
 // versionsView is the result of a search.
 type versionsView struct {
 	api.FileSearch
+	Before time.Time // zero unless the search continues an earlier one, below which it is shown
 	target restoreTarget
 }
+
+// ID returns an element's ID that differs between the searches on a page.
+func (s versionsView) ID(name string) string {
+	if s.Before.IsZero() {
+		return name
+	}
+	return fmt.Sprint(name, "-", s.Before.UnixNano())
+}
+
+// Address returns the address of a further search.
+func (s versionsView) Address() string { return s.target.Base + "/versions" }
 
 func findVersions(ctx context.Context, v *visit, report func(api.Progress)) (any, error) {
 	target, err := v.machineOrGroup()
@@ -47,10 +59,16 @@ func findVersions(ctx context.Context, v *visit, report func(api.Progress)) (any
 		return nil, fmt.Errorf("%w: give the path of a file or directory", api.ErrInvalid)
 	}
 
-	target.Volume = v.query("volume")
-	search, err := v.site.opt.Source.FindFile(ctx, target.Ref, target.Volume, wanted, report)
+	var before time.Time
+	if text := v.query("before"); text != "" {
+		if before, err = parseTime(text, v.status.ClusterTime()); err != nil {
+			return nil, err
+		}
+	}
+
+	search, err := v.site.opt.Source.FindFile(ctx, target.Ref, v.query("volume"), wanted, before, report)
 	target.Volume = search.Volume
-	return versionsView{search, target}, err
+	return versionsView{search, before, target}, err
 }
 
 // In returns the links to the versions in a former group of the volume. former is nil for the searched

@@ -97,7 +97,7 @@ func TestLostFile(t *testing.T) {
 
 	run("mkfs.ext4", "-q", image, "16M")
 	run("debugfs", "-w", "-R", "mkdir /docs", image)
-	create("/docs/contract.pdf")
+	first := create("/docs/contract.pdf")
 	other := create("/docs/offer.pdf")
 	work(1)
 	weir("snapshot", "create", "files@monday")
@@ -125,8 +125,10 @@ func TestLostFile(t *testing.T) {
 	}
 	expire()
 
-	// Before each of these actions, the scenario has had one more point assembled.
-	facts := map[string]any{"base": "http://" + d.Addresses.Admin, "setup": setupURL(t, d), "lost": lost, "other": other}
+	// Before each of these actions, the scenario has had one more point assembled. The search
+	// further back adds another.
+	assembled++
+	facts := map[string]any{"base": "http://" + d.Addresses.Admin, "setup": setupURL(t, d), "first": first, "lost": lost, "other": other}
 	playWith(t, ctx, "lostfile", facts, map[string]func(){"write until the open point has expired": func() {
 		assembled++
 		work(4)

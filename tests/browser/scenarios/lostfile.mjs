@@ -32,11 +32,25 @@ await scenario(async () => {
     await page.goto("/volumes");
     await link("files").click();
     await link("Restore").click();
-    await page.getByLabel("Path of a lost file").fill("docs/contract.pdf");
+    await page.getByLabel("Path of a lost file").fill("/mnt/files/docs/contract.pdf ");
     await page.getByRole("button", { name: "Find versions" }).click();
     await download(page.locator("#found").getByRole("link", { name: "Download" }), facts.lost);
     await sees(page, "#found", "was deleted");
     await accessible(page, "found");
+  });
+
+  await step("the search continues further back", page, async () => {
+    await page.getByRole("button", { name: "Search further back" }).click();
+    await download(page.locator("#earlier").getByRole("link", { name: "Download", exact: true }), facts.first);
+    await accessible(page, "earlier");
+  });
+
+  await step("a point without the volume still offers the search", page, async () => {
+    await page.goto("/groups/main/restore?volume=gone");
+    await page.getByLabel("Path of a lost file").fill("/a");
+    await page.getByRole("button", { name: "Find versions" }).click();
+    await sees(page, ".findfile .outcome.bad", /no recovery point of group main contains volume/i);
+    await page.goto("/groups/main/restore?volume=files");
   });
 
   await step("a listed file has versions too", page, async () => {
