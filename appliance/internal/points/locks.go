@@ -37,7 +37,7 @@ func (s *Policies) Lock(ctx context.Context, group string) (api.Lock, error) {
 		return api.Lock{}, err
 	}
 
-	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: id.UUID[:]})
 	if err != nil {
 		return api.Lock{}, apierr.FromCluster(err)
 	}

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -98,12 +99,11 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 					"name all %d groups: they are deleted together", len(m.Points))
 			}
 
-			journals := make([]api.JournalPart, len(m.Points))
-			for i, p := range m.Points {
-				point := calls.OfPoint{Group: p.Group, Point: p.Name}
-				if journals[i], err = client.Do(c.Context(), d, calls.PreviewSnapshotDeletion, point); err != nil {
-					return err
-				}
+			journals, err := workflow.EachGroup(c.Context(), m.Points, func(ctx context.Context, p api.Snapshot) (api.JournalPart, error) {
+				return client.Do(ctx, d, calls.PreviewSnapshotDeletion, calls.OfPoint{Group: p.Group, Point: p.Name})
+			})
+			if err != nil {
+				return err
 			}
 
 			if err := confirmJournalRemoval(c, m, journals); err != nil {
