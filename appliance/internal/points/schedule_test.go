@@ -2,6 +2,7 @@ package points
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,6 +61,19 @@ func TestInvalidSchedules(t *testing.T) {
 		if _, err := parseSchedule(c.ScheduleSet); !errors.Is(err, api.ErrInvalid) || api.ProblemOf(err).Field != c.field {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestLockedSnapshotDelaysNoOtherExpiry(t *testing.T) {
+	s := NewScheduler(nil, nil)
+	s.failures[task{"g", expiring, "locked"}] = failure{retry: time.Now().Add(time.Hour)}
+
+	due := []group.Expiry{{Name: "locked"}, {Name: "other"}}
+	if ready := s.withoutDelayed("g", due); !slices.Equal(ready, due[1:]) {
+		t.Errorf("ready: %v", ready)
+	}
+	if s.withoutDelayed("g", due[1:]); len(s.failures) > 0 {
+		t.Errorf("the failure outlasts its snapshot: %v", s.failures)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -37,7 +38,7 @@ const (
 type Scheduler struct {
 	catalog *Catalog
 	groups  ServingGroups
-	busy    sync.Map // the keys are the tasks that are running, without their schedule
+	busy    sync.Map // the keys are the tasks that are running, without their name
 
 	mu       sync.Mutex
 	failures map[task]failure
@@ -54,9 +55,9 @@ type ServingGroups interface {
 // task identifies recurring work on a group. Each kind has its own goroutine. The schedules of a
 // group share one, because only one of them can freeze the applications.
 type task struct {
-	group    string
-	kind     taskKind
-	schedule string // only for scheduling
+	group string
+	kind  taskKind
+	name  string // of a schedule, or of a snapshot that expires
 }
 
 type taskKind int
@@ -139,26 +140,43 @@ func (s *Scheduler) record(key task, err error) (publish bool) {
 	return before.err == "" || delay == retryMax
 }
 
+// deleteExpired deletes the snapshots that are due. Each has its own delay after a failure, so that
+// a locked one does not hold up the others.
 func (s *Scheduler) deleteExpired(ctx context.Context, g *group.Group) {
-	key := task{group: g.Name, kind: expiring}
-	if time.Now().Before(s.failure(key).retry) || g.CheckReplicating() != nil { // after a failover, the snapshots are the other site's
+	if g.CheckReplicating() != nil { // after a failover, the snapshots are the other site's
 		return
 	}
 
-	var first error
-	for _, e := range dueExpiries(g.Record.Get(), g.Path.ID(), g.Path.Ledger().Committed.End, g.Proc.Clock.Now()) {
+	due := dueExpiries(g.Record.Get(), g.Path.ID(), g.Path.Ledger().Committed.End, g.Proc.Clock.Now())
+	for _, e := range s.withoutDelayed(g.Name, due) {
 		err := s.catalog.expire(ctx, g, e)
-		if err != nil && first == nil {
-			first = fmt.Errorf("snapshot %s: %w", e.Name, err)
+		if s.record(task{g.Name, expiring, e.Name}, err) {
+			g.Proc.Log.Info("an expired snapshot is kept until it can be deleted", "group", g.Name, "snapshot", e.Name, "err", err)
 		}
 		if ctx.Err() != nil || errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrTimeout) {
-			break
+			return
+		}
+	}
+}
+
+// withoutDelayed returns the due expiries of a group that do not wait for a retry. It forgets the
+// failures of those that are no longer due.
+func (s *Scheduler) withoutDelayed(groupName string, due []group.Expiry) (ready []group.Expiry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	isDue := map[string]bool{}
+	for _, e := range due {
+		isDue[e.Name] = true
+		if !time.Now().Before(s.failures[task{groupName, expiring, e.Name}].retry) {
+			ready = append(ready, e)
 		}
 	}
 
-	if s.record(key, first) {
-		g.Proc.Log.Info("an expired snapshot is kept until it can be deleted", "group", g.Name, "err", first)
-	}
+	maps.DeleteFunc(s.failures, func(key task, _ failure) bool {
+		return key.group == groupName && key.kind == expiring && !isDue[key.name]
+	})
+	return ready
 }
 
 // runSchedules takes one snapshot for each schedule that is due, however many of its times have
