@@ -25,7 +25,7 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 	}
 
 	if strings.Contains(in.Volume, "@") {
-		return s.cloneSteps(ctx, in, reachedAt)
+		return s.cloneSteps(in, reachedAt)
 	}
 
 	g, v, err := s.groups.Volume(in.Volume)
@@ -47,7 +47,7 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 }
 
 // cloneSteps returns the steps for the export VOLUME@CLONE, at a gateway or a node.
-func (s *Servers) cloneSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error) {
+func (s *Servers) cloneSteps(in api.AttachRequest, reachedAt string) (api.AttachSteps, error) {
 	export := in.Volume
 	devices := s.clones.CloneDevices()
 	i := slices.IndexFunc(devices, func(d *clone.Device) bool { return d.Name() == export })
@@ -55,11 +55,13 @@ func (s *Servers) cloneSteps(ctx context.Context, in api.AttachRequest, reachedA
 		return api.AttachSteps{}, fmt.Errorf("%w: clone %q", api.ErrNotFound, export)
 	}
 
+	// The name may stand for another volume by now, or for several deleted ones.
 	spec := devices[i].Spec()
-	rules, err := s.Access(ctx, spec.Name)
-	if err != nil {
-		return api.AttachSteps{}, err
+	key := spec.ID.UUID
+	if !s.proc.HasGateway() {
+		key = accessKey(devices[i])
 	}
+	rules := s.describeRules(spec.Name, s.admission.table.Rules(key))
 
 	at := s.addressesForHosts(in.Address, rules, reachedAt)
 	volume := api.Volume{BlockSize: spec.BlockSize, Attach: targetname.Attach(at, spec.Name, spec.ID.UUID)}
