@@ -116,7 +116,7 @@ func lockError(err error, group string, days uint32) error {
 		return api.WithAdvice(apierr.FromCluster(err),
 			api.Step("root on a provider node can shorten it", fmt.Sprintf("weir group lock %s %d --shorten", shell.Word(group), days)))
 	case errors.Is(err, rpc.ErrBadRequest):
-		return api.Advise(apierr.FromCluster(err), "--dry-run shows the space that a lock needs, and --quota sets the quota together with it")
+		return api.Advise(apierr.FromCluster(err), "estimate the space that the lock needs, and give that quota together with the lock; in a command, use --dry-run and --quota")
 	}
 	return apierr.FromCluster(err)
 }

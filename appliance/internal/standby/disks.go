@@ -94,6 +94,7 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
 
+	before, _ := s.Disks(ctx) // without the list, the event may be repeated
 	added, err := g.Disks.Add(ctx, d, disk.Written)
 	if err == nil {
 		err = s.cluster.AwaitDiskOpened(ctx, added, g.Path.ID())
@@ -102,7 +103,9 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 		return api.Disk{}, err
 	}
 
-	g.Event("info", "disk.added", fmt.Sprintf("standby disk %s %s was added for volume %s", d.Kind, d.Place, d.Volume))
+	if !slices.ContainsFunc(before, func(have api.Disk) bool { return have.ID == added }) {
+		g.Event("info", "disk.added", fmt.Sprintf("standby disk %s %s was added for volume %s", d.Kind, d.Place, d.Volume))
+	}
 	return s.find(ctx, added)
 }
 

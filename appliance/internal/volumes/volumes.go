@@ -149,11 +149,18 @@ func (s *Service) ResizeVolume(ctx context.Context, name string, size int64) (ap
 	if err := g.CheckOrdinary("have a volume resized; grow the machine's disk instead"); err != nil {
 		return api.Volume{}, err
 	}
+
+	before := v.Size()
+	if size < before {
+		return api.Volume{}, api.At("size", fmt.Errorf("%w: volume %s has %s, and can only grow", api.ErrInvalid, v.Name(), config.Size(before)))
+	}
 	if err := v.Resize(size); err != nil {
 		return api.Volume{}, apierr.FromVolume(err)
 	}
 
-	g.Event("info", "volume.resized", fmt.Sprintf("volume %s was grown to %s", name, config.Size(size)))
+	if size > before {
+		g.Event("info", "volume.resized", fmt.Sprintf("volume %s was grown to %s", name, config.Size(size)))
+	}
 	return g.Describe(v), nil
 }
 
