@@ -63,6 +63,9 @@ func TestAddAlertReceiver(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 
+	// The same receiver again would deliver each alert twice.
+	ending(t, api.ErrConflict)(add(api.ReceiverCreate{WebhookURL: url, Token: "hush-token"}))
+
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	if list := s.alerting.Alerts().Receivers; len(list) != 1 || list[0] != added {

@@ -80,6 +80,20 @@ type AlertReceiver struct {
 	ID    string `json:"id,omitempty" doc:"absent: the receiver is in the configuration file, and cannot be removed through the API"`
 	Name  string `json:"name"`
 	Error string `json:"error,omitempty" doc:"why the latest message did not get there"`
+	To    string `json:"to,omitempty" doc:"the recipients of its mails, separated by commas"`
+}
+
+// Text tells the receiver from others at the same host. The rest of a webhook's address is secret,
+// so the ID stands for it.
+func (r AlertReceiver) Text() string {
+	text := r.Name
+	if r.To != "" {
+		text += " for " + r.To
+	}
+	if r.ID != "" {
+		text += " (" + r.ID + ")"
+	}
+	return text
 }
 
 // ReceiverCreate is the request to add a receiver of alerts: a webhook, or a mail server with its

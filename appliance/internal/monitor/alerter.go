@@ -436,7 +436,7 @@ func (a *Alerter) TestAlerts(ctx context.Context) (api.AlertTest, error) {
 
 func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {
 	for _, o := range of {
-		r := api.AlertReceiver{ID: o.ID, Name: o.Receiver}
+		r := api.AlertReceiver{ID: o.ID, Name: o.Receiver, To: o.To}
 		if o.Err != nil {
 			r.Error = o.Err.Error()
 		}

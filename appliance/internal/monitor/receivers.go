@@ -94,11 +94,16 @@ func (a *Alerter) AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (
 		return api.AlertReceiver{}, fmt.Errorf("%w: there are %d receivers, which is the limit; remove one first", api.ErrConflict, len(list))
 	}
 
+	if in.WebhookURL != "" { // a form sends the fields of a mail server too
+		in.Report = ""
+	}
+	if i := slices.IndexFunc(list, func(r storedReceiver) bool { return sameDestination(r.ReceiverCreate, in) }); i >= 0 {
+		return api.AlertReceiver{}, api.Advise(fmt.Errorf("%w: receiver %s already sends to that destination", api.ErrConflict, list[i].ID),
+			"to change its settings, remove it first")
+	}
+
 	if err := alerts.SendOnce(ctx, to, alerts.TestMessage(a.proc.DisplayName(), time.Now())); err != nil {
 		return api.AlertReceiver{}, fmt.Errorf("%w: the test message was not delivered, so the receiver was not added: %v", api.ErrConflict, err)
-	}
-	if in.WebhookURL != "" { // a form sends the field for either kind
-		in.Report = ""
 	}
 
 	r := storedReceiver{strings.ToLower(rand.Text()[:8]), in}
@@ -108,7 +113,17 @@ func (a *Alerter) AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (
 
 	a.Sender.Add(r.ID, to)
 	a.proc.Event("info", "alert.receivers", "alerts are now also sent to "+to.Name())
-	return api.AlertReceiver{ID: r.ID, Name: to.Name()}, nil
+	return api.AlertReceiver{ID: r.ID, Name: to.Name(), To: alerts.Recipients(to)}, nil
+}
+
+// sameDestination reports whether two receivers would deliver each alert twice. Other secrets make
+// a difference, so that a new one can be added before the old one is removed.
+func sameDestination(a, b api.ReceiverCreate) bool {
+	if a.WebhookURL != "" {
+		return a.WebhookURL == b.WebhookURL && a.Token == b.Token
+	}
+	sameLogin := a.MailServer == b.MailServer && a.User == b.User && a.Password == b.Password
+	return sameLogin && a.Report == b.Report && slices.Equal(a.To, b.To)
 }
 
 // RemoveAlertReceiver implements admin.Alerter.

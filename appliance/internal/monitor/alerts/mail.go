@@ -37,6 +37,14 @@ const quitTimeout = 2 * time.Second
 
 var _ Receiver = (*mailer)(nil)
 
+// Recipients lists the addresses that get a receiver's mails. It returns "" for a webhook.
+func Recipients(r Receiver) string {
+	if s, isMail := r.(*mailer); isMail {
+		return strings.Join(s.conf.To, ", ")
+	}
+	return ""
+}
+
 func (s *mailer) Name() string {
 	if s.conf.Report != "" {
 		return "mail server " + s.conf.Server + " (" + s.conf.Report + " report)"

@@ -330,13 +330,14 @@ type Outcome struct {
 	ID       string // as given to Add
 	Receiver string
 	Err      error
+	To       string // see Recipients
 }
 
 // Outcomes returns the result of the latest attempt for each receiver.
 func (s *Sender) Outcomes() (out []Outcome) {
 	for _, l := range s.all() {
 		l.mu.Lock()
-		out = append(out, Outcome{l.id, l.to.Name(), l.last})
+		out = append(out, Outcome{l.id, l.to.Name(), l.last, Recipients(l.to)})
 		l.mu.Unlock()
 	}
 	return out
@@ -348,7 +349,7 @@ func (s *Sender) Test(ctx context.Context, m Message) []Outcome {
 	out := make([]Outcome, len(lines))
 	var wg sync.WaitGroup
 	for i, l := range lines {
-		wg.Go(func() { out[i] = Outcome{l.id, l.to.Name(), SendOnce(ctx, l.to, m)} })
+		wg.Go(func() { out[i] = Outcome{l.id, l.to.Name(), SendOnce(ctx, l.to, m), Recipients(l.to)} })
 	}
 	wg.Wait()
 	return out
