@@ -52,11 +52,9 @@ func (s *Store) CheckUnlisted(spec disk.Spec, gateway string) error {
 	}
 
 	dirs := slices.Clone(limits.Directories)
-	s.raft.Read(func(st *meta.State) {
-		if d := st.Defaults(); d.StandbyNode == s.raft.Name() && d.StandbyDirectory != "" {
-			dirs = append(dirs, d.StandbyDirectory)
-		}
-	})
+	if dir := s.standbyDirectory(); dir != "" {
+		dirs = append(dirs, dir)
+	}
 
 	standby, err := disk.ParseAllowlist(dirs)
 	if err != nil {
