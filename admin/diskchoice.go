@@ -14,7 +14,8 @@ import (
 // chosenDisk is a candidate that suits a volume.
 type chosenDisk struct {
 	api.DiskCandidate
-	erase bool
+	erase  bool
+	isFile bool // the user has given the path of a file instead of a candidate
 }
 
 func chooseDisk(ctx context.Context, b Backend, volume string, choice api.DiskChoice) (api.Disk, error) {
@@ -32,6 +33,10 @@ func chooseDisk(ctx context.Context, b Backend, volume string, choice api.DiskCh
 // checkChoice checks a choice for a volume of the given size against the present list of
 // candidates.
 func checkChoice(ctx context.Context, disks Disks, choice api.DiskChoice, size int64) (chosenDisk, error) {
+	if path.IsAbs(choice.Candidate) { // the node checks the path when the disk is added
+		return chosenDisk{DiskCandidate: api.DiskCandidate{Place: choice.Candidate}, isFile: true}, nil
+	}
+
 	all, err := disks.DiskCandidates(ctx)
 	if err != nil {
 		return chosenDisk{}, err
@@ -41,13 +46,13 @@ func checkChoice(ctx context.Context, disks Disks, choice api.DiskChoice, size i
 		err := fmt.Errorf("%w: no node offers %q for a standby disk", api.ErrInvalid, choice.Candidate)
 		return chosenDisk{}, api.Advise(err, "check that the disk is attached and its node is online, and load the list again")
 	}
-	chosen := chosenDisk{all[i], choice.Erase}
+	chosen := chosenDisk{DiskCandidate: all[i], erase: choice.Erase}
 	return chosen, chosen.check(size)
 }
 
 func (c chosenDisk) check(size int64) error {
 	switch {
-	case c.State == api.CandidateDirectory:
+	case c.isFile, c.State == api.CandidateDirectory:
 	case !c.State.Usable():
 		return fmt.Errorf("%w: the disk %s cannot be chosen: %s", api.ErrConflict, c.ID, c.State.Text())
 	case c.Size < size:
@@ -73,10 +78,13 @@ func (c chosenDisk) addTo(ctx context.Context, disks Disks, v api.Volume) error 
 
 func (c chosenDisk) request(v api.Volume) api.DiskAdd {
 	add := api.DiskAdd{Volume: v.ID, Node: c.Node, Kind: "block", Place: c.Place}
-	if c.State == api.CandidateDirectory {
+	switch {
+	case c.isFile:
+		add.Kind = "raw"
+	case c.State == api.CandidateDirectory:
 		add.Kind = "raw"
 		add.Place = path.Join(c.Place, fmt.Sprintf("%s-%.8s.img", v.Name, v.ID)) // earlier volumes and other gateways may use the name
-	} else if c.erase {
+	case c.erase:
 		add.Policy = "erase"
 	}
 	return add

@@ -22,6 +22,7 @@ func TestDiskChoice(t *testing.T) {
 		{"used", true, 4096, "", api.ErrConflict},
 		{"unnamed", true, 4096, "", api.ErrConflict},
 		{"removed", true, 4096, "", api.ErrInvalid},
+		{"/srv/own.img", true, 8192, "raw /srv/own.img ", nil},
 		{"dir", true, 8192, "raw /srv/web-01234567.img ", nil},
 	} {
 		chosen, err := checkChoice(t.Context(), newFake(), api.DiskChoice{Candidate: c.candidate, Erase: c.erase}, c.size)

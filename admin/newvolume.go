@@ -41,7 +41,7 @@ func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Vo
 	}
 
 	in.Group = cmp.Or(in.Group, in.Name)
-	return inNewGroup(ctx, b.Groups, in.Group, create)
+	return inNewGroup(ctx, b, in.Group, in.Name, create)
 }
 
 // importVolume imports a volume, with its group and its standby disk if the request asks for them.
@@ -79,17 +79,20 @@ func importIntoGroup(
 		return create()
 	}
 	in.Group = cmp.Or(in.Group, name)
-	return inNewGroup(ctx, b.Groups, in.Group, create)
+	return inNewGroup(ctx, b, in.Group, name, create)
 }
 
 // inNewGroup creates a group, and deletes it again if its first volume cannot be created.
-func inNewGroup(ctx context.Context, groups Groups, group string, create func() (api.Volume, error)) (api.Volume, error) {
-	if _, err := groups.CreateGroup(ctx, api.GroupCreate{Name: group}); err != nil {
+func inNewGroup(ctx context.Context, b Backend, group, volume string, create func() (api.Volume, error)) (api.Volume, error) {
+	if _, err := findVolume(ctx, b, volume); err == nil { // the group's name is usually taken too, but the user has not chosen that
+		return api.Volume{}, api.At("name", fmt.Errorf("%w: volume %q exists", api.ErrConflict, volume))
+	}
+	if _, err := b.Groups.CreateGroup(ctx, api.GroupCreate{Name: group}); err != nil {
 		return api.Volume{}, err
 	}
 	v, err := create()
 	if err != nil {
-		return api.Volume{}, afterUndo(err, "group "+group, groups.DeleteGroup(context.WithoutCancel(ctx), group))
+		return api.Volume{}, afterUndo(err, "group "+group, b.Groups.DeleteGroup(context.WithoutCancel(ctx), group))
 	}
 	return v, nil
 }

@@ -47,6 +47,6 @@ type DiskCandidateList struct {
 // DiskChoice is the request to use a DiskCandidate for a standby disk. In a directory, a new file
 // is created.
 type DiskChoice struct {
-	Candidate string `json:"candidate" doc:"its id"`
+	Candidate string `json:"candidate" doc:"its id; or the absolute path of a new raw file, if the cluster has one node"`
 	Erase     bool   `json:"erase,omitempty" doc:"confirms that the data on the disk is overwritten"`
 }
