@@ -41,10 +41,18 @@ func jobTitle(r *route, req *request, st api.Status) string {
 		case "true":
 			words = append(words, label)
 		default:
-			if p.Name == "group" {
-				value = st.TitleOf(value)
+			values := []string{value}
+			if all := req.Query[p.Name]; len(all) > 1 {
+				values = slices.Clone(all)
 			}
-			words = append(words, label+" "+knownName(st, value))
+
+			for i := range values {
+				if p.Name == "group" {
+					values[i] = st.TitleOf(values[i])
+				}
+				values[i] = knownName(st, values[i])
+			}
+			words = append(words, label+" "+api.ShortList(values, 4))
 		}
 	}
 

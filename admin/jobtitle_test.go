@@ -31,3 +31,11 @@ func TestJobTitleNamesTheGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestJobTitleNamesEachGroup(t *testing.T) {
+	var req request
+	req.Query = url.Values{"group": {"gw1/db", "gw1/web"}}
+	if got := jobTitle(&route{Spec: calls.FailoverGroups.Spec}, &req, api.Status{}); !strings.Contains(got, "gw1/db, gw1/web") {
+		t.Errorf("got %q", got)
+	}
+}
