@@ -61,11 +61,12 @@ func (v *visit) follow(w http.ResponseWriter) {
 	}
 }
 
-// sendChanges sends the parts that differ from those in seen, and new samples.
+// sendChanges sends the parts that differ from those in seen, and new samples. A new stream sends
+// the empty parts too, because the browser may still show their earlier content.
 func (v *visit) sendChanges(out *stream, parts []rendered, seen map[string]string) (sent bool, err error) {
 	changed := []rendered{}
 	for _, p := range parts {
-		if seen[p.ID] != string(p.HTML) {
+		if html, known := seen[p.ID]; !known || html != string(p.HTML) {
 			seen[p.ID] = string(p.HTML)
 			changed = append(changed, p)
 		}

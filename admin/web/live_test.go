@@ -87,7 +87,7 @@ func TestStream(t *testing.T) {
 	}
 
 	first := next()
-	if want := []string{"health", "day-classes", "day-writes", "day-link", "day-lag", "group-g0", "group-g1", "next", "latest"}; first[0] != "parts" || !slices.Equal(ids(t, first[1]), want) {
+	if want := []string{"health", "day-capacity", "day-classes", "day-writes", "day-link", "day-lag", "day-period", "group-g0", "group-g1", "next", "latest"}; first[0] != "parts" || !slices.Equal(ids(t, first[1]), want) {
 		t.Fatalf("first %q, want parts %v", first, want)
 	}
 
@@ -120,7 +120,7 @@ func TestStreamOfSettings(t *testing.T) {
 	for path, want := range map[string][]string{
 		"/settings":              {"sens-of-" + v, "rule-of-" + g, "mode-of-" + g, "quota-of-" + g, "lock-of-" + g, "alerts", "users", "tokens"},
 		"/audit":                 {"changes"},
-		"/groups/g0/points/9990": {"about"}, // it has neither trouble nor clones
+		"/groups/g0/points/9990": {"trouble", "about", "open"}, // two of them are empty
 	} {
 		events := openEvents(t, h.URL, path)
 		if first := <-events; first[0] != "parts" || !slices.Equal(ids(t, first[1]), want) {

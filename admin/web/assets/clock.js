@@ -15,7 +15,7 @@
     const clock = document.getElementById("clock");
     if (!clock) return;
     compare();
-    new MutationObserver(compare).observe(clock, { childList: true });
+    new MutationObserver(compare).observe(clock, { childList: true, subtree: true });
   }
 
   watch();

@@ -43,30 +43,57 @@ const Weir = { onSamples: null };
   function replace(id, html) {
     const part = document.getElementById(id);
     if (!part || busy(part)) return false;
-    const fresh = document.createElement("template");
+    const previous = served.getElementById(id), fresh = previous.cloneNode();
     fresh.innerHTML = html;
-    const previous = served.getElementById(id);
-    if (fresh.innerHTML === previous?.innerHTML) return true; // a new stream sends every part, which must not empty a form
-    previous?.replaceChildren(fresh.content.cloneNode(true));
-    for (const d of part.querySelectorAll("details[open][id]")) fresh.content.getElementById(d.id)?.setAttribute("open", "");
+    const open = [...part.querySelectorAll("details[open][id]")].map((d) => d.id);
     const at = part.contains(document.activeElement) ? document.activeElement.id : "";
-    part.replaceChildren(fresh.content);
+    update(part, previous, fresh);
+    previous.replaceWith(fresh);
+    for (const id of open) document.getElementById(id)?.setAttribute("open", "");
     if (at) document.getElementById(at)?.focus({ preventScroll: true });
     if (window.htmx) htmx.process(part);
     return true;
   }
 
-  // busy reports whether replacing a part would lose the user's text selection or focus.
+  // update changes the children of an element from what the server has sent before to what it sends now. It keeps the nodes that are
+  // the same in both, so that a button stays under the pointer and a form keeps its input. A form that differs is replaced as a whole,
+  // because its confirmation was given for the earlier content.
+  function update(shown, previous, fresh) {
+    if (previous.isEqualNode(fresh)) return;
+    const [children, before, after] = [shown, previous, fresh].map((node) => [...node.childNodes]);
+    const copy = (node) => document.importNode(node, true);
+    if (children.length !== before.length || before.length !== after.length) return shown.replaceChildren(...after.map(copy));
+    after.forEach((node, i) => {
+      if (node.isEqualNode(before[i])) return;
+      if (node.nodeName !== "FORM" && node.cloneNode().isEqualNode(before[i].cloneNode())) update(children[i], before[i], node);
+      else children[i].replaceWith(copy(node));
+    });
+  }
+
+  // busy reports whether replacing a part would lose the user's text selection.
   function busy(part) {
     const s = getSelection();
     return s && !s.isCollapsed && part.contains(s.anchorNode);
   }
 
+  // No update is applied while the pointer is pressed, because a click needs the same element at the press and at the release.
+  // The limit is for a release that the page does not learn of.
+  const pressMax = 2000;
+  let released = Promise.resolve();
+  addEventListener("pointerdown", () => {
+    released = new Promise((resolve) => {
+      addEventListener("pointerup", () => setTimeout(resolve), { once: true }); // the click follows that event
+      setTimeout(resolve, pressMax);
+    });
+  }, true);
+
   // fetchPage reloads the page's content when its layout has changed.
   async function fetchPage() {
     const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+    await released;
     served = fresh.cloneNode(true);
+    waiting.clear();
     const at = document.activeElement?.id;
     document.title = fresh.title;
     const links = fresh.querySelector(".top nav");
@@ -79,8 +106,9 @@ const Weir = { onSamples: null };
 
   const waiting = new Map(); // parts that were not replaced because the reader was busy in them
 
-  function take(parts) {
+  async function take(parts) {
     for (const p of parts) waiting.set(p.id, p.html);
+    await released;
     for (const [id, html] of waiting) if (replace(id, html)) waiting.delete(id);
   }
 
