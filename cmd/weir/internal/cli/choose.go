@@ -91,7 +91,7 @@ func (in *invocation) noteDirection() {
 }
 
 // holders returns the services among candidates that are known to answer yes.
-func (in *invocation) holders(candidates []Service, q question) (found []Service) {
+func (in *invocation) holders(candidates []Service, q subjectQuery) (found []Service) {
 	for _, s := range candidates {
 		if yes, _ := in.answers(s, q); yes {
 			found = append(found, s)
@@ -103,7 +103,7 @@ func (in *invocation) holders(candidates []Service, q question) (found []Service
 // checkOneSite refuses a command whose subject is at the chosen service, if a service of the other
 // site has it too, or does not answer whether it does. Only a host with both roles has two sites:
 // that of its source gateway, and that of its node and standby gateway.
-func (in *invocation) checkOneSite(chosen Service, hasSubject question) error {
+func (in *invocation) checkOneSite(chosen Service, hasSubject subjectQuery) error {
 	if !in.hasBothRoles() || in.subject.name == "" {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
@@ -68,6 +69,18 @@ func ConfirmDeletion(c *cobra.Command, question string, show func(*output.Printe
 		return refusal
 	}
 	return nil
+}
+
+// Ask is ConfirmDeletion for a question that the console asks too. A nil question needs no answer.
+func Ask(c *cobra.Command, q *question.Question) error {
+	if q == nil {
+		return nil
+	}
+	return ConfirmDeletion(c, q.Text, func(p *output.Printer) {
+		for _, effect := range q.Effects {
+			p.Line("%s", effect)
+		}
+	})
 }
 
 // AtTerminal reports whether a user can see and answer a question.

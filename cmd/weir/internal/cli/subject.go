@@ -83,14 +83,14 @@ func (s subject) title() string {
 	return strings.ToLower(s.word) + " " + s.name
 }
 
-// question is something that is read from a daemon in order to choose one.
-type question func(context.Context, *client.Client) (bool, error)
+// subjectQuery is something that is read from a daemon in order to choose one.
+type subjectQuery func(context.Context, *client.Client) (bool, error)
 
 // questionTimeout limits the wait for a daemon that the command may not even need.
 const questionTimeout = 10 * time.Second
 
 // answers puts a question to a service. An error means that the answer is not known.
-func (in *invocation) answers(s Service, q question) (yes bool, err error) {
+func (in *invocation) answers(s Service, q subjectQuery) (yes bool, err error) {
 	ctx, cancel := context.WithTimeout(in.command.Context(), questionTimeout)
 	defer cancel()
 

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -109,7 +110,11 @@ func deleteCloneCommand(r *cli.Remote) *cobra.Command {
 		Annotations: cli.Properties{Target: cli.NodeFirst}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
 			in.Clone = args[0]
-			if err := confirmCloneDeletion(c, d, in); err != nil {
+			q, err := question.DeleteClone(c.Context(), d, in.Clone, in.Force)
+			if err != nil {
+				return calls.None{}, err
+			}
+			if err := cli.Ask(c, q); err != nil {
 				return calls.None{}, err
 			}
 			return client.Do(c.Context(), d, calls.DeleteClone, in)
@@ -119,32 +124,6 @@ func deleteCloneCommand(r *cli.Remote) *cobra.Command {
 	c.Flags().BoolVar(&in.Force, "force", false, "delete the clone even if a host is attached, or if it is incomplete or damaged")
 	c.Flags().Bool("yes", false, "do not ask before discarding what was written")
 	return c
-}
-
-// confirmCloneDeletion asks before the writes of a clone are discarded. Those in a place of the
-// user's survive once the clone is filled, and until then the daemon refuses a deletion that is not
-// forced.
-func confirmCloneDeletion(c *cobra.Command, d *client.Client, in calls.DeleteCloneIn) error {
-	clones, err := d.Clones(c.Context())
-	i := slices.IndexFunc(clones, func(x api.Clone) bool { return x.Name == in.Clone || x.ID == in.Clone })
-	if err != nil || i < 0 || clones[i].ReadOnly {
-		return err
-	}
-
-	clone := clones[i]
-	discarded := slices.DeleteFunc(clone.Volumes, func(v api.CloneVolume) bool {
-		survives := v.Place != "" && (clone.Filled || !in.Force)
-		return survives || v.OwnBytes == 0
-	})
-	if len(discarded) == 0 {
-		return nil
-	}
-
-	return cli.ConfirmDeletion(c, "Delete clone "+clone.Name+"?", func(p *output.Printer) {
-		for _, v := range discarded {
-			p.Line("this would discard what was written to %s, which stores %s of its own", v.Export, output.Size(v.OwnBytes))
-		}
-	})
 }
 
 func showClones(p *output.Printer, list []api.Clone) {

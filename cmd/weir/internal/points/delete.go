@@ -9,10 +9,10 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
-	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -64,17 +64,8 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 		return err
 	}
 
-	list := api.ShortList(others, 20)
-	if len(others) > 0 || !journal.IsZero() {
-		err := cli.ConfirmDeletion(c, fmt.Sprintf("Delete point %s?", at.Label()), func(p *output.Printer) {
-			if len(others) > 0 {
-				p.Line("point %s also contains %s, and would be deleted for all volumes", at.Label(), list)
-			}
-			showJournalRemoved(p, journal, true)
-		})
-		if err != nil {
-			return err
-		}
+	if err := cli.Ask(c, question.DeletePoint(at.Label(), others, journal)); err != nil {
+		return err
 	}
 
 	if err := d.DeleteSnapshot(c.Context(), at.Group, at.Point); err != nil {
@@ -82,7 +73,8 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 	}
 
 	if len(others) > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "deleted point %s of group %s, which also contained %s\n", at.Label(), at.Snapshot.Group, list)
+		fmt.Fprintf(c.ErrOrStderr(), "deleted point %s of group %s, which also contained %s\n", at.Label(), at.Snapshot.Group,
+			api.ShortList(others, 20))
 	}
 	reportJournalRemoved(c, at.Snapshot.Group, journal)
 	return nil

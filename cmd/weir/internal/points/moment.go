@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance/transfer/export"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -106,7 +107,7 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 				return err
 			}
 
-			if err := confirmJournalRemoval(c, m, journals); err != nil {
+			if err := cli.Ask(c, question.DeleteMoment(m, journals)); err != nil {
 				return err
 			}
 
@@ -121,21 +122,6 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 			return nil
 		})
 	}
-}
-
-// confirmJournalRemoval asks before the points of a moment are deleted with parts of their journals.
-func confirmJournalRemoval(c *cobra.Command, m api.Moment, journals []api.JournalPart) error {
-	if !slices.ContainsFunc(journals, func(part api.JournalPart) bool { return !part.IsZero() }) {
-		return nil
-	}
-
-	return cli.ConfirmDeletion(c, "Delete the snapshot?", func(p *output.Printer) {
-		for i, part := range journals {
-			if !part.IsZero() {
-				p.Line("in group %s, this would also remove %s", m.Points[i].Group, part.Text())
-			}
-		}
-	})
 }
 
 // serveMoment clones each point of a moment. If one clone fails, none remains.

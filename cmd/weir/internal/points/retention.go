@@ -1,13 +1,13 @@
 package points
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -49,7 +49,7 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 			if in.Retention, err = cli.KeepRule(c, present.Retention); err != nil {
 				return api.RetentionPlan{}, err
 			}
-			if err := confirmRule(c, d, group, in, present.Retention); err != nil {
+			if err := confirmRule(c, d, group, in); err != nil {
 				return api.RetentionPlan{}, err
 			}
 			return d.SetRetention(c.Context(), group, in)
@@ -65,27 +65,16 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 }
 
 // confirmRule asks before a group gets a rule that deletes what the present rule keeps.
-func confirmRule(c *cobra.Command, d *client.Client, group string, in api.RetentionSet, present api.Retention) error {
-	mayDelete := in.Default || in.Retention.KeepsLessThan(present) // only the daemon knows the default
-	if in.DryRun || cli.HasYes(c) || !mayDelete {
+func confirmRule(c *cobra.Command, d *client.Client, group string, in api.RetentionSet) error {
+	if cli.HasYes(c) {
 		return nil
 	}
 
-	in.DryRun = true
-	plan, err := d.SetRetention(c.Context(), group, in)
-	if errors.Is(err, api.ErrConflict) {
-		return nil // the cluster refuses the real attempt too, and alerts the standby site to it
-	}
+	q, err := question.SetRetention(c.Context(), d, group, in)
 	if err != nil {
 		return err
 	}
-
-	deletes := len(plan.Drops)+plan.Unlisted > 0 || !plan.JournalRemoved.IsZero()
-	if !deletes || !plan.Retention.KeepsLessThan(present) {
-		return nil
-	}
-	return cli.ConfirmDeletion(c, "Set this rule? What it deletes cannot be brought back.",
-		func(p *output.Printer) { showRetention(p, plan, true) })
+	return cli.Ask(c, q)
 }
 
 func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
