@@ -34,13 +34,13 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 		return err
 	}
 
-	before := d.routes.state(ctx, r.Path, req.Path)
-	begin := sync.OnceValue(func() func(int, error, any) { return d.audit.begin(ctx, r.ID, req, before) })
+	req.before = d.routes.state(ctx, r.Path, req.Path)
+	begin := sync.OnceValue(func() func(int, error, any) { return d.audit.begin(ctx, r.ID, req, req.before) })
 	if r.Spec != calls.ForcePair.Spec { // until that call has been served, writes to the audit log may wait for the lost partner
 		begin()
 	}
 
-	err := ifMatch(req, before, r.State != nil)
+	err := ifMatch(req, req.before, r.State != nil)
 	if err == nil {
 		err = d.serveOnce(w, r, req)
 	}

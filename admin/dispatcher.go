@@ -29,6 +29,8 @@ type dispatcher struct {
 	once   *once.Store // responses by idempotency key
 	turns  keyedMutex  // by resource
 
+	questions questionTable // for forms
+
 	life     context.Context // ends when the server closes
 	eventLog *EventLog
 
@@ -58,6 +60,9 @@ func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error 
 		return d.secondary
 	}
 	req.Body, req.Stream = bodyOf(req.http), req.http.Body
+	if asked, err := d.askFirst(w, r, req); asked || err != nil {
+		return err
+	}
 	if r.Changes() {
 		return d.change(w, r, req)
 	}
@@ -74,8 +79,9 @@ func allowed(req *request, call *calls.Spec, role string) error {
 	return forbidden(who, auth.Role(role))
 }
 
-// answer serves a call and responds in the requested form: JSON, a stream or a job.
-func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err error) {
+// decode sets the request's input, checks the role that it needs, and adds the settings that it
+// leaves out.
+func (d *dispatcher) decode(r *route, req *request) (err error) {
 	if req.in, err = r.Decode(req.Request); err != nil {
 		return err
 	}
@@ -86,7 +92,12 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 	req.in, err = r.Complete(req.in, req.Body, func(read *calls.Spec) (any, error) {
 		return d.routes.read(req.http.Context(), read, req.Path)
 	})
-	if err != nil {
+	return err
+}
+
+// answer serves a call and responds in the requested form: JSON, a stream or a job.
+func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err error) {
+	if err := d.decode(r, req); err != nil {
 		return err
 	}
 
@@ -112,6 +123,9 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 		}
 	}
 
+	if req.fromForm() {
+		return d.answerForm(w, r, req)
+	}
 	if r.Out == nil {
 		w.WriteHeader(r.Status)
 		return nil

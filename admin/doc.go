@@ -13,6 +13,7 @@
 //	guard        checks Host, Origin, the caller and the size of the body
 //	echo.go      matches paths; it is the only file that uses the web framework
 //	dispatcher   checks role, input, If-Match and idempotency key, and responds with JSON, a stream or a job
+//	forms.go     gives the console's forms a question before a deletion, and words for a result
 //	auditor      writes the audit log
 //	routeTable   holds the route of each call; jobService and eventFeed serve jobs and events
 //	statusCache  shares one status among the pages (package web), metrics and streams

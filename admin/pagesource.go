@@ -140,6 +140,10 @@ func (p pageSource) Clones(ctx context.Context) ([]api.Clone, error) {
 	return p.backend.Clones.Clones(ctx)
 }
 
+func (p pageSource) Schedules(group string) ([]api.Schedule, error) {
+	return p.backend.Schedules.Schedules(group)
+}
+
 func (p pageSource) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
 	return p.backend.Retention.Retention(ctx, group)
 }
@@ -164,6 +168,14 @@ func (p pageSource) Diff(ctx context.Context, volume, from, to string, limit int
 
 func (p pageSource) Placement(ctx context.Context) (api.Placement, error) {
 	return p.backend.Membership.Placement(ctx)
+}
+
+func (p pageSource) Sites(ctx context.Context) (api.SiteList, error) {
+	return p.backend.Rights.Sites(ctx)
+}
+
+func (p pageSource) Certificates(ctx context.Context) (api.CertificateList, error) {
+	return p.backend.Rights.Certificates(ctx)
 }
 
 func (p pageSource) Migration(ctx context.Context, group string) (api.Migration, error) {

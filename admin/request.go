@@ -15,6 +15,7 @@ type request struct {
 	in       any   // decoded
 	status   int   // HTTP status of the response
 	result   any   // the response
+	before   any   // the state of the resource before a change
 	after    any   // the state of the resource after the call
 	failed   error // the error of a streamed call
 	replayed bool  // the response was replayed for an idempotency key

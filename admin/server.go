@@ -128,6 +128,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 
 	s.dispatcher = &dispatcher{
 		routes:      routes,
+		questions:   newQuestionTable(b),
 		audit:       s.audit,
 		jobs:        s.jobs,
 		status:      s.status,

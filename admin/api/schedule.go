@@ -1,6 +1,11 @@
 package api
 
-import "time"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+)
 
 // ScheduleSet says when a gateway creates snapshots of a group, and how long it keeps them.
 type ScheduleSet struct {
@@ -10,6 +15,31 @@ type ScheduleSet struct {
 	Zone          string   `json:"zone,omitempty" doc:"IANA time zone; empty: the gateway's"`
 	ExpireSeconds int64    `json:"expire_seconds" doc:"how long each snapshot is kept; the newest one stays beyond that"`
 	Consistent    bool     `json:"consistent,omitempty" doc:"run the freeze and thaw hooks around each snapshot"`
+}
+
+// When says at which times the snapshots are created, for example "daily at 02:00".
+func (s ScheduleSet) When() string {
+	when := "daily at " + cmp.Or(s.At, "00:00")
+	if every := durationText(s.EverySeconds); s.EverySeconds != 0 && every != "1d" {
+		when = fmt.Sprintf("every %s from %s", every, cmp.Or(s.At, "00:00"))
+	}
+	if len(s.Days) > 0 {
+		when = strings.Join(s.Days, ",") + " " + strings.TrimPrefix(when, "daily ")
+	}
+	return strings.TrimSpace(when + " " + s.Zone)
+}
+
+// ExpireText says how long each snapshot is kept, for example "14d".
+func (s ScheduleSet) ExpireText() string { return durationText(s.ExpireSeconds) }
+
+// durationText formats seconds in the largest unit that divides them.
+func durationText(seconds int64) string {
+	for i, unit := range []int64{24 * 3600, 3600, 60} {
+		if seconds%unit == 0 {
+			return fmt.Sprintf("%d%c", seconds/unit, "dhm"[i])
+		}
+	}
+	return fmt.Sprintf("%ds", seconds)
 }
 
 // Schedule is a snapshot schedule of a group.

@@ -17,7 +17,7 @@ func (s *Site) clusterPage() *page {
 		nav:  "cluster",
 		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			v.title, v.model = "Cluster", clusterFrame{HasNode: v.status.Role != api.RoleGateway}
+			v.title, v.model = "Cluster", clusterFrame{HasNode: v.status.Role != api.RoleGateway, HasSites: v.managesSites()}
 			return nil
 		},
 		parts: clusterParts,
@@ -26,7 +26,8 @@ func (s *Site) clusterPage() *page {
 
 // clusterFrame is the static content of the cluster page.
 type clusterFrame struct {
-	HasNode bool // only a node can change the membership
+	HasNode  bool // only a node can change the membership
+	HasSites bool
 }
 
 // clusterView is the live content of the cluster page.
@@ -73,7 +74,11 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 		return v.site.opt.Source.Placement(ctx)
 	})
 
-	return []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}, nil
+	parts := []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}
+	if v.managesSites() {
+		parts = append(parts, part{"sites", "sitelist", sitesOf(ctx, v)})
+	}
+	return parts, nil
 }
 
 // nodeRow is a node with the forecast for its disk.

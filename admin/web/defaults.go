@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -68,14 +67,14 @@ func previewDefaults(ctx context.Context, v *visit, _ func(api.Progress)) (any, 
 	in := api.DefaultsSet{Retention: new(api.Retention)}
 	counts := keepCounts(in.Retention)
 	for _, c := range counts {
-		n, err := parseCount(cmp.Or(v.query(c.Name), "0"))
+		n, err := parseCount(v.query(c.Name))
 		if err != nil {
 			return nil, err
 		}
 		*c.Value = n
 	}
 
-	hours, err := strconv.ParseFloat(cmp.Or(v.query("retention.keep_journal_seconds"), "0"), 64) // the form's field is in hours
+	hours, err := strconv.ParseFloat(v.query("retention.keep_journal_seconds"), 64) // the form's field is in hours
 	if valid := hours >= 0 && hours <= api.JournalMax.Hours(); err != nil || !valid {
 		return nil, fmt.Errorf("%w: the journal must have between 0 and %.0f hours", api.ErrInvalid, api.JournalMax.Hours())
 	}

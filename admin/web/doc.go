@@ -16,7 +16,8 @@
 // name="csrf">. Roles, auditing and validation are therefore implemented only in the API. A page
 // uses its Viewer only to hide actions that the user may not take, and to refuse content to users
 // who may not read it. A form for a long call has data-job, so that the call does not depend on the
-// page.
+// page. A form has no sentence of success and no question of its own: the response brings them,
+// from the packages outcome and question.
 //
 // Nothing is inline, because the content security policy of admin allows only scripts and styles
 // from the server itself.

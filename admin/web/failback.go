@@ -105,6 +105,7 @@ type failbackActions struct {
 	Command       string          // authorizes it
 	Needed        bool            // it is held up, or waits for hosts
 	InUse         []string        // the outdated volumes of this gateway to which hosts are connected
+	Holder        string          // at a home gateway: the gateway that serves its volumes
 	Back          *url.URL
 	Awaited       []gatewayLink // the gateways that must authorize it
 	Active, Ended bool
@@ -126,6 +127,10 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 
 	run := latestFailback(runs, scope)
+	if run != nil && v.hasLeftAgain(*run, list) {
+		run = nil
+	}
+
 	next := failbackActions{
 		Scope:  scope,
 		Active: run != nil && run.Ended.IsZero(),
@@ -160,6 +165,10 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		next.Away = selectionOf(away, v.wantedFailback())
 	}
 
+	if g, found := v.strandedGroup(scope); found {
+		next.Holder = g.Elsewhere.Holder
+	}
+
 	next.describe(v, run)
 	var outcome *situation
 	if next.AtNode && next.Ended && len(next.Away) == 0 {
@@ -178,6 +187,16 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		{"actions", "failbackactions", next},
 		{"cancellation", "failbackcancel", next},
 	}, nil
+}
+
+// hasLeftAgain reports whether something that a finished failback has brought home is at the
+// standby site again. The failback's result then no longer describes the present.
+func (v *visit) hasLeftAgain(run api.FailbackRun, list api.MachineList) bool {
+	return run.Stage == api.StageDone && slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool {
+		away := slices.ContainsFunc(list.Items, func(x api.MachineStatus) bool { return x.GroupID == m.GroupID && x.Away })
+		stranded := slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return g.ID == m.GroupID && servedElsewhere(g) })
+		return m.LeftOut == "" && (away || stranded)
+	})
 }
 
 // addHomeHosts notes, at a home gateway, the hosts that still have its outdated volumes attached.

@@ -77,6 +77,7 @@ func (s *Site) functions() template.FuncMap {
 		"add1":          func(n int) int { return n + 1 },
 		"sensitivities": sensitivities,
 		"roles":         func() []string { return roleNames[RoleViewer:] },
+		"weekdays":      func() []string { return []string{"mon", "tue", "wed", "thu", "fri", "sat", "sun"} },
 		"json":          func(v any) (string, error) { b, err := json.Marshal(v); return string(b), err },
 	}
 }

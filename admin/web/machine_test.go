@@ -1,6 +1,7 @@
 package web
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -50,11 +51,14 @@ func TestRetiring(t *testing.T) {
 }
 
 func TestDefaultsAndReport(t *testing.T) {
-	const review = "/settings/defaults?retention.keep_daily=7&retention.keep_weekly=4&standby_directory="
+	const review = "/settings/defaults?retention.keep_last=0&retention.keep_minutely=0&retention.keep_hourly=0&retention.keep_daily=7&" +
+		"retention.keep_weekly=4&retention.keep_monthly=0&retention.keep_yearly=0&retention.keep_journal_seconds=0&standby_directory="
 	site := newSite(t, withMachines(api.RoleProvider, 1))
 	expectPage(t, site, "/settings", `value="10"`, `value="/srv/standby"`, "Review defaults", `name="report"`)
 	expectPage(t, site, review+"/srv/standby", "7 daily, 4 weekly", "12 recovery points will be deleted", `keep_daily" value="7"`, "!standby_directory")
 	expectPage(t, site, review+"/new", `name="standby_directory" value="/new"`)
+	expectPage(t, site, strings.Replace(review, "seconds=0", "seconds=", 1), "the journal must have", "!Save defaults")
+	expectPage(t, site, strings.Replace(review, "daily=7", "daily=", 1), "is not a whole number", "!Save defaults")
 	expectPage(t, site, "/report", "web0", "up to 12s", "3.0 GiB", "12 days")
 	expectPage(t, newSite(t, withMachines(api.RoleGateway, 1)), "/settings", "10 last", "!Review defaults")
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -124,6 +125,13 @@ func TestFailbackPage(t *testing.T) {
 	expectPage(t, atNode, path, "held up after the copy: web0: gateway gw2 is unreachable", "weir failback web0 --lost", "<table", "!kept up to date")
 	m.Error, m.Waits = api.Obstacle("gateway gw2: volume v is attached by kvm1", "detach it"), true
 	expectPage(t, atNode, path, "it waits for hosts to detach", "attached by kvm1", "detach it", "!held up", "!has failed")
+
+	// The result is shown only until the machine leaves again.
+	runs[0].Stage, runs[0].Ended = api.StageDone, time.Now()
+	runs[0].Machines = []api.FailbackMachine{{Name: "web0", GroupID: node.machines.Items[0].GroupID}}
+	expectPage(t, atNode, path, "Start failback", "!Result at")
+	node.machines.Items[0].Away = false
+	expectPage(t, atNode, path, "Result at", "!Start failback")
 }
 
 func TestPagesDoNotWaitForTheCluster(t *testing.T) {

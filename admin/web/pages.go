@@ -9,7 +9,7 @@ func (s *Site) allPages() []*page {
 		s.versionsFragment(), s.machineVersionsFragment(),
 		s.machineFilesPage(), s.retireFragment(), s.enrollPage(), s.reportPage(), s.defaultsFragment(),
 		s.clusterPage(), s.pairPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
-		s.settingsPage(), s.systemPage(), s.failoverPage(), s.manualPage(),
+		s.settingsPage(), s.passwordPage(), s.systemPage(), s.failoverPage(), s.manualPage(),
 		s.recoveryPage(), s.planPage(), s.runPage(), s.planEditorPage(), s.drillPage(), s.movePage(),
 		s.machinesPage(), s.machinePage(), s.protectPage(), s.restoreFragment(), s.failbackPage(),
 	}

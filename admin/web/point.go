@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -35,6 +37,9 @@ type pointView struct {
 	Rows   []pointVolume
 	Moment []api.Snapshot // the points of the same moment in all groups; empty for a single snapshot
 	Clones []api.Clone
+
+	AtNode  bool // a node does not know when a snapshot expires
+	HasLock bool // its group locks some points
 }
 
 // pointVolume is a volume within a point.
@@ -49,6 +54,15 @@ func (p pointView) Selector() string {
 		return p.Key
 	}
 	return p.Time.Local().Format(time.RFC3339Nano)
+}
+
+// DaysLeft returns the days until the snapshot expires, rounded up, or "" if it does not expire.
+func (p pointView) DaysLeft() string {
+	if p.Expires.IsZero() {
+		return ""
+	}
+	hundredths := max(math.Ceil(time.Until(p.Expires).Hours()/24*100), 1)
+	return strconv.FormatFloat(hundredths/100, 'f', -1, 64)
 }
 
 // Restore returns the address of the restore page for the point.
@@ -109,6 +123,8 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 
 	g, _ := v.group() // the points of a deleted group can still be shown
 	view.Of = cmp.Or(g.Title(), p.Group)
+	view.AtNode = v.atNode()
+	view.HasLock = g.Kept != nil && g.Kept.LockDays+g.Kept.MinimumDays > 0
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}

@@ -22,6 +22,7 @@ type pointsView struct {
 	HasPoints bool
 	Named     int
 	Snapshots []api.Snapshot // the newest of the named points
+	Schedules []api.Schedule
 	Clones    []api.Clone
 	Operator  bool
 }
@@ -53,7 +54,13 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 		}
 	}
 
-	return []part{{"summary", "pointsummary", view}, {"points", "snapshotlist", view}, {"clones", "clonelist", view}}
+	parts := []part{{"summary", "pointsummary", view}, {"points", "snapshotlist", view}, {"clones", "clonelist", view}}
+	if g.Gateway != nil { // only the gateway knows the schedules
+		return parts
+	}
+
+	view.Schedules, _ = v.site.opt.Source.Schedules(g.ID) // it fails only if the group is gone
+	return append(parts, part{"schedules", "schedulelist", view})
 }
 
 // diffFragment compares two points.

@@ -43,6 +43,19 @@ func (s *Site) groupSettingsPage() *page {
 	}
 }
 
+func (s *Site) passwordPage() *page {
+	return &page{
+		path: "/password",
+		file: "password.html",
+		nav:  "settings",
+		role: RoleViewer,
+		open: func(_ context.Context, v *visit) error {
+			v.title = "Change your password"
+			return nil
+		},
+	}
+}
+
 // settingsView is the content of the settings page.
 type settingsView struct {
 	OfGroup bool // the page shows one group and no system settings

@@ -50,6 +50,7 @@ type Source interface {
 	// Moment returns a point and those that were made together with it.
 	Moment(ctx context.Context, group, point string) (api.Moment, error)
 	Clones(ctx context.Context) ([]api.Clone, error)
+	Schedules(group string) ([]api.Schedule, error)
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
 	Defaults(ctx context.Context) (api.Defaults, error)
 	// PreviewDefaults and PreviewRetirement describe what a request would delete. They change
@@ -65,6 +66,8 @@ type Source interface {
 	// Audit lists at most limit entries before a number, 0 for the newest.
 	Audit(before uint64, limit int) (api.AuditList, error)
 	Placement(ctx context.Context) (api.Placement, error)
+	Sites(ctx context.Context) (api.SiteList, error)
+	Certificates(ctx context.Context) (api.CertificateList, error)
 	Migration(ctx context.Context, group string) (api.Migration, error)
 	Failovers(ctx context.Context) ([]api.Failover, error)
 	Plans(ctx context.Context) (api.PlanList, error)

@@ -1,16 +1,22 @@
 // Submits forms to the REST API. data-call names the call ("POST /api/v1/volumes"). Fields go into the body by name, converted
-// according to data-as (number, hours, bytes, time, list, entries, json, ticked, joined, subset), or into the query (data-in="query") or the path ("{name}"). The
+// according to data-as (number, hours, days, bytes, time, list, entries, json, ticked, joined, subset), or into the query (data-in="query") or the path ("{name}"). The
 // fields within a data-row element form one object in the list of that name; empty rows are skipped. A field with data-as="body" is
 // the whole body, as JSON.
 //
-// data-job runs a long call as a job and shows its progress. data-cancel adds a button that cancels the job.
+// data-job runs a long call as a job and shows its progress. data-cancel adds a button that cancels the job. Any other call that is
+// slow shows data-waiting, or a general text.
 //
 // A field with data-as="point" takes the name of a snapshot or a time, which it also puts into the form's field "time". A hidden field
 // with data-point-time has the label of a recovery point, which is assembled from the journal first unless it is stored. A form with
 // data-auto is submitted when the page opens.
 //
-// On success, data-then opens a page, data-done shows a message, and data-into names the dialog element that shows the response field
-// data-field once. An error appears below the field that it names, and reveals that field if its paragraph is hidden.
+// An empty field is left out if it has data-skip, and is never read as 0. data-keep marks a form that shows present settings: it keeps
+// its values, and is not sent while it is unchanged. A field with data-repeats must equal the field of that name.
+//
+// Before a call that destroys data, the daemon responds with a question, which a dialog asks. After a call, the form shows the daemon's
+// words for the result (see admin/forms.go). data-then opens a page instead, which then shows any warning. data-into names the dialog
+// element that shows the response field data-field once. An error appears below the field that it names, and reveals that field if
+// its paragraph is hidden.
 "use strict";
 
 (() => {
@@ -24,7 +30,13 @@
     return n % 512 === 0 ? n : Math.ceil(n / 4096) * 4096; // round up a size that is not a whole number of sectors
   }
 
+  function toNumber(field) {
+    if (field.value.trim() === "") throw wrong("Enter a number. An empty field does not count as 0.", field);
+    return Number(field.value);
+  }
+
   function valueOf(field) {
+    if (field.dataset.skip !== undefined && field.type === "number" && field.value === "") return "";
     if (field.dataset.as === "ticked") return new FormData(field.form).getAll(field.name);
     if (["joined", "subset"].includes(field.dataset.as)) return joined(field);
     if (field.type === "checkbox") return field.checked;
@@ -32,8 +44,9 @@
       case "bytes": return toBytes(field);
       case "time": return field.dataset.instant;
       case "json": return JSON.parse(field.value);
-      case "number": return Number(field.value);
-      case "hours": return Math.round(Number(field.value) * 3600);
+      case "number": return toNumber(field);
+      case "hours": return Math.round(toNumber(field) * 3600);
+      case "days": return Math.round(toNumber(field) * 86400);
       case "list": return field.value.split(/[\s,]+/).filter(Boolean);
       case "entries": return field.value.split("\n").map((line) => line.trim()).filter(Boolean).map(entryOf);
       default: return field.value;
@@ -78,10 +91,10 @@
     }
   }
 
-  // checkTimeSelected refuses a form for the selected point while another time is typed above it, which the form would not use.
-  function checkTimeSelected(form) {
+  // checkTimeSelected refuses a form or link for the selected point while another time is typed above it, which it would not use.
+  function checkTimeSelected(action) {
     const typed = document.querySelector(".findtime [name=time]");
-    const usesPoint = form.closest("#selected") && !form.matches(".findfile");
+    const usesPoint = action.closest("#selected") && !action.matches(".findfile");
     if (usesPoint && typed && typed.value.trim() !== typed.defaultValue) {
       throw new Error("The time that you typed is not selected yet, so nothing was done. Press “Select time” first.");
     }
@@ -98,7 +111,7 @@
 
     const job = await call("POST", `${group}/snapshot-at?` + new URLSearchParams({ time }), undefined, true);
     const cancel = form.appendChild(cancelButton(() => cancelJob(job.id)));
-    const found = await follow(job, progressOf(form)).finally(() => cancel.remove());
+    const { result: found } = await follow(job, progressOf(form)).finally(() => cancel.remove());
     const label = `${found.point.end}~${found.point.digest.slice(0, 16)}`;
     const selector = found.coverage?.gateway_clock?.point ?? found.time;
     const same = field.value.includes("~") ? field.value === label : Date.parse(selector) === Date.parse(time);
@@ -127,6 +140,7 @@
       if (field.dataset.confirm !== undefined && field.value !== field.dataset.confirm) {
         throw wrong(`Type ${field.dataset.confirm} to confirm.`, field);
       }
+      if (field.dataset.repeats && field.value !== form.elements[field.dataset.repeats].value) throw wrong("The two entries differ.", field);
       if (field.dataset.as === "body") return { body: JSON.parse(field.value), query: "" };
       if (!field.name || field.disabled || field.tagName === "FIELDSET" || (field.type === "radio" && !field.checked)) continue;
       const value = valueOf(field), row = field.closest("[data-row]");
@@ -144,6 +158,17 @@
     return { body, query: query.size ? "?" + query : "" };
   }
 
+  // isEdited reports whether a field differs from what the page has put there.
+  function isEdited(field) {
+    if (field.type === "checkbox" || field.type === "radio") return field.checked !== field.defaultChecked;
+    if (field.options) return field.selectedIndex !== Math.max([...field.options].findIndex((option) => option.defaultSelected), 0);
+    return field.defaultValue !== undefined && field.value !== field.defaultValue;
+  }
+
+  // isUntouched reports whether a form of settings still has the values of its page, some of which are rounded. After the form has
+  // been sent, those values are no longer the present ones.
+  const isUntouched = (form) => form.dataset.keep !== undefined && form.dataset.sent === undefined && ![...form.elements].some(isEdited);
+
   // wrong creates an error for a field, given as an element or by name.
   function wrong(text, field) {
     return Object.assign(new Error(text), { field });
@@ -160,6 +185,8 @@
     const answered = (name) => name.split(".").reduce((object, key) => object?.[key], answer);
     return address.replace(/\{([a-z_.]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value || (answered(name) ?? "")));
   }
+
+  const formMediaType = "application/vnd.weir.form+json";
 
   function headers(accept, job) {
     const h = { Accept: accept, "Content-Type": "application/json" };
@@ -187,9 +214,10 @@
   }
 
   // call makes a call and returns the answer, which is the job if one is asked for.
-  async function call(method, address, body, job) {
+  async function call(method, address, body, job, moreHeaders) {
     const hasBody = method !== "GET" && body !== undefined;
-    const answer = await request(address, { method, headers: headers("application/json", job), body: hasBody ? JSON.stringify(body) : undefined });
+    const allHeaders = { ...headers("application/json", job), ...moreHeaders };
+    const answer = await request(address, { method, headers: allHeaders, body: hasBody ? JSON.stringify(body) : undefined });
     const text = await answer.text();
     const data = text ? JSON.parse(text) : {};
     if (answer.status === 401 && !data.field) throw Object.assign(new Error("Your session has ended. Reload the page, and log in again."), { status: 401 });
@@ -197,13 +225,41 @@
     return data;
   }
 
-  // follow reports the progress of a job, and returns its result. It outlasts a lost connection.
+  // callForForm returns the result of a call with its outcome, or null if the user has declined the daemon's question.
+  async function callForForm(method, address, body, action) {
+    const response = await call(method, address, body, false, { Accept: formMediaType });
+    if (!response.question) return response;
+    if (!await agrees(response.question, action)) return null;
+    return call(method, address, body, false, { Accept: formMediaType, "Weir-Confirmed": "yes" });
+  }
+
+  function element(tag, properties, ...children) {
+    const created = Object.assign(document.createElement(tag), properties);
+    created.append(...children);
+    return created;
+  }
+
+  // agrees asks a question in a dialog. action is the text of the button that agrees.
+  async function agrees({ text, effects }, action) {
+    const buttons = [element("button", { className: "danger", value: "yes" }, action), element("button", { className: "quiet", autofocus: true }, "Cancel")];
+    const dialog = element("dialog", { id: "question", ariaLabel: text },
+      element("h2", {}, text),
+      element("ul", { className: "effects" }, ...effects.map((effect) => element("li", { className: "first" }, effect + "."))),
+      element("form", { method: "dialog" }, element("p", { className: "actions" }, ...buttons)));
+    document.body.append(dialog);
+    dialog.showModal();
+    await new Promise((resolve) => dialog.addEventListener("close", resolve));
+    dialog.remove();
+    return dialog.returnValue === "yes";
+  }
+
+  // follow reports the progress of a job, and returns its result with its outcome. It outlasts a lost connection.
   async function follow(job, onProgress) {
     for (let pause = 100; ; pause = Math.min(2 * pause, 1000)) {
       await new Promise((resolve) => setTimeout(resolve, pause));
-      let now;
+      let now, outcome;
       try {
-        now = await call("GET", "/api/v1/jobs/" + job.id);
+        ({ result: now, outcome } = await callForForm("GET", "/api/v1/jobs/" + job.id));
       } catch (e) {
         if (e.status < 500) throw e;
         onProgress({ what: "The connection is lost, which does not stop the operation. Trying again…" });
@@ -212,7 +268,7 @@
       if (now.started !== job.started || now.state === "interrupted") throw new Error("The daemon was restarted during the operation. Check its result, and repeat it if necessary.");
       if (now.state === "cancelled") throw new Error("The operation was canceled.");
       if (now.state === "failed") throw wrong(problemText(now.problem), now.problem.field);
-      if (now.state === "done") return now.result ?? {};
+      if (now.state === "done") return { result: now.result ?? {}, outcome };
       onProgress(now.progress ?? {});
     }
   }
@@ -239,7 +295,7 @@
     }
   }
 
-  // jobCard returns a place for a job whose form is gone. It is outside the main element, which live updates replace.
+  // jobCard returns a place for the progress or outcome of a form that is gone. It is outside the main element, which live updates replace.
   function jobCard(title) {
     const card = document.createElement("section"), heading = document.createElement("h2");
     card.className = "card";
@@ -254,9 +310,8 @@
   async function resume(job) {
     const card = jobCard(job.title);
     try {
-      await track(job, () => card);
-      tell(card, job.done || "The operation has ended.");
-      if (job.then) card.append(Object.assign(document.createElement("a"), { href: job.then, textContent: "Show the result" }));
+      tell(card, (await track(job, () => card)).outcome);
+      if (job.then) card.append(element("a", { href: job.then }, "Show the result"));
     } catch (e) {
       refuse(card, new Error(e.message));
     }
@@ -266,6 +321,18 @@
     const job = JSON.parse(sessionStorage.getItem(key));
     if (job.page === location.pathname) resume(job);
   }
+
+  // The page that data-then has opened shows the warning of the form.
+  const carriedKey = "outcome";
+  const needsAttention = (outcome) => ["warn", "bad"].includes(outcome?.mark);
+
+  addEventListener("pageshow", () => {
+    const carried = JSON.parse(sessionStorage.getItem(carriedKey));
+    sessionStorage.removeItem(carriedKey);
+    if (!carried) return;
+    tell(jobCard(carried.title), carried.outcome);
+    scrollTo({ top: 0, behavior: "instant" });
+  });
 
   // eventsOf reads server-sent events, each with data of one line.
   async function* eventsOf(answer) {
@@ -295,10 +362,19 @@
     return p;
   }
 
-  function tell(form, text) {
-    const p = outcome(form, "status");
-    p.classList.add("ok");
+  // tell shows the daemon's words for a result. There are none if the user may not read it.
+  function tell(form, { mark, text, link } = { mark: "idle", text: "The operation has ended." }) {
+    const p = outcome(form, mark === "bad" ? "alert" : "status");
+    p.classList.add(mark);
     p.textContent = text;
+    if (link) p.append(" ", element("a", { href: link.path }, link.text));
+  }
+
+  // capitalized begins a message with a capital letter, unless it begins with a name, a path, or something that the user has typed.
+  function capitalized(message, form) {
+    const [word] = /^[a-z]+(?=[ ,:;])/.exec(message) ?? [];
+    const isTyped = [...form.elements ?? []].some((field) => field.value === word);
+    return !word || isTyped ? message : message[0].toUpperCase() + message.slice(1);
   }
 
   // refuse shows an error, below the field that it concerns if there is one.
@@ -306,7 +382,7 @@
     const field = typeof e.field === "string" ? form.elements.namedItem(e.field) : e.field;
     const p = outcome(form, "alert", field instanceof Element ? field.closest("p, fieldset") ?? form : form);
     p.classList.add("bad");
-    p.textContent = e.message;
+    p.textContent = capitalized(e.message, form);
     if (!(field instanceof Element)) return;
     field.closest("details")?.setAttribute("open", "");
     field.closest("p")?.removeAttribute("hidden");
@@ -329,17 +405,20 @@
   }
 
   async function submit(form) {
+    if (isUntouched(form)) return tell(form, { mark: "idle", text: "Nothing was changed, because you have not edited the form." });
     const [method, address] = form.dataset.call.split(" ");
     // A live update may replace the form, so data-errors can name a lasting place for the errors that concern no field.
     const errors = document.getElementById(form.closest("[data-errors]")?.dataset.errors);
     errors?.replaceChildren();
-    for (const ended of document.querySelectorAll("#operations :is(.ok, .bad)")) ended.parentElement.remove();
+    form.querySelector(".outcome")?.remove();
+    for (const ended of document.querySelectorAll("#operations :is(.ok, .busy, .idle, .warn, .bad)")) ended.parentElement.remove();
     const buttons = [...form.querySelectorAll("button")];
     for (const b of buttons) b.setAttribute("aria-disabled", "true");
     form.dataset.running = "";
     const title = buttons.at(-1)?.textContent ?? "Operation";
     let card;
-    const place = () => (form.isConnected || form.dataset.job === undefined ? form : (card ??= jobCard(title)));
+    const place = () => (form.isConnected ? form : (card ??= jobCard(title)));
+    const slow = setTimeout(() => form.querySelector(".outcome progress") || progressOf(form)({ what: form.dataset.waiting }), 500);
     try {
       checkTimeSelected(form);
       await resolveTimes(form);
@@ -347,20 +426,23 @@
       await storePoint(form);
       const { body, query } = read(form);
       const empty = method === "DELETE" || (Object.keys(body).length === 0 && form.dataset.empty === undefined);
-      if (form.dataset.waiting) progressOf(form)({ what: form.dataset.waiting }); // for a slow call that reports no progress
-      const asJob = form.dataset.job !== undefined;
-      let answer = await call(method, fill(address, form) + query, empty ? undefined : body, asJob);
-      if (asJob) {
-        const { done } = form.dataset, then = form.dataset.then && fill(form.dataset.then, form);
-        if (form.dataset.cancel !== undefined) form.append(cancelButton(cancelJob.bind(null, answer.id)));
-        answer = await track({ id: answer.id, started: answer.started, page: location.pathname, title, done, then }, place);
+      const parts = [method, fill(address, form) + query, empty ? undefined : body];
+      let response;
+      if (form.dataset.job === undefined) {
+        response = await callForForm(...parts, title);
+      } else {
+        const { id, started } = await call(...parts, true), then = form.dataset.then && fill(form.dataset.then, form);
+        if (form.dataset.cancel !== undefined) form.append(cancelButton(cancelJob.bind(null, id)));
+        response = await track({ id, started, page: location.pathname, title, then }, place);
       }
-      after(form, answer, place());
+      if (response) after(form, response, place, title);
+      else tell(form, { mark: "idle", text: "Nothing was changed." });
     } catch (e) {
       if (errors) form.querySelector(".outcome")?.remove();
       if (place() === card) refuse(card, new Error(e.message));
       else refuse(errors && !e.field ? errors : form, e);
     } finally {
+      clearTimeout(slow);
       delete form.dataset.running;
       form.querySelector("[data-cancels]")?.remove();
       for (const b of buttons) b.removeAttribute("aria-disabled");
@@ -370,15 +452,17 @@
   const cancelJob = (id) => call("DELETE", "/api/v1/jobs/" + id).catch(() => {}); // the job's outcome is shown anyway
 
   function cancelButton(cancel) {
-    const button = Object.assign(document.createElement("button"), { type: "button", className: "quiet", textContent: "Cancel" });
+    const button = element("button", { type: "button", className: "quiet" }, "Cancel");
     button.dataset.cancels = "";
     button.addEventListener("click", cancel);
     return button;
   }
 
-  function after(form, answer, place) {
+  function after(form, { result: answer = {}, outcome }, place, title) {
+    form.dataset.sent = "";
     document.dispatchEvent(new CustomEvent("weir:answer", { detail: { form, answer } }));
     if (form.dataset.then) {
+      if (needsAttention(outcome)) sessionStorage.setItem(carriedKey, JSON.stringify({ title, outcome }));
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
       const samePage = to.pathname === location.pathname && to.search === location.search;
       if (form.dataset.auto === undefined) location.assign(to);
@@ -386,7 +470,8 @@
       if (to.hash && samePage) location.reload(); // changing only the fragment does not reload the page
       return;
     }
-    tell(place, form.dataset.done || "Done.");
+    // A live update that has removed the form shows the effect of a short call.
+    if (form.isConnected || form.dataset.job !== undefined || needsAttention(outcome)) tell(place(), outcome);
     if (form.dataset.keep === undefined) form.reset();
     if (form.dataset.into) reveal(document.getElementById(form.dataset.into), answer[form.dataset.field]);
   }
@@ -469,6 +554,16 @@
     if (form.dataset.call) submit(form);
     else if (form.dataset.show) show(form);
     else navigate(form);
+  });
+
+  document.addEventListener("click", (e) => {
+    if (!e.target.matches("#selected form a.button")) return;
+    try {
+      checkTimeSelected(e.target);
+    } catch (error) {
+      e.preventDefault();
+      refuse(e.target.closest("form"), error);
+    }
   });
 
   // The button of a listed file searches for its versions.

@@ -11,6 +11,7 @@
     const request = new XMLHttpRequest();
     request.open("POST", address);
     request.responseType = "blob";
+    request.setRequestHeader("Accept", "application/vnd.weir.form+json");
     request.setRequestHeader("Content-Type", "application/octet-stream");
     request.setRequestHeader("X-CSRF-Token", document.querySelector('meta[name="csrf"]').content);
     request.upload.onprogress = onProgress;
@@ -32,9 +33,9 @@
     await post(address + "&dry_run=true", file.slice(0, dryRunBytes));
     const bar = Object.assign(document.createElement("progress"), { max: file.size, ariaLabel: "Progress" });
     outcome.replaceChildren("Uploading and verifying… ", bar);
-    await post(address, file, (e) => { bar.value = e.loaded; });
+    const response = await post(address, file, (e) => { bar.value = e.loaded; });
     form.reset();
-    return form.dataset.done;
+    return JSON.parse(await response.text()).outcome.text;
   }
 
   async function download(form) {

@@ -9,9 +9,7 @@
   // The name has the time in the daemon's zone, like all times on the pages.
   function nameSnapshot(form) {
     const offset = Number(document.getElementById("zone").dataset.offset);
-    const name = "manual-" + new Date(Date.now() + offset * 1000).toISOString().slice(0, 19).replace("T", "-").replaceAll(":", "");
-    form.elements.name.value = name;
-    form.dataset.done = `The snapshot ${name} is created. It is kept until you delete it.`;
+    form.elements.name.value = "manual-" + new Date(Date.now() + offset * 1000).toISOString().slice(0, 19).replace("T", "-").replaceAll(":", "");
   }
 
   // A new group gets the volume's name. An empty group of that name, such as that of a deleted volume, serves as well.

@@ -377,7 +377,7 @@ func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) e
 		return fmt.Errorf("%w: clone %q", api.ErrNotFound, name)
 	}
 	if err := s.checkDeletion(c); err != nil && !force {
-		return err
+		return api.At("force", err)
 	}
 	if err := s.recordCutoverDisks(c); err != nil && !force {
 		return fmt.Errorf("recording the disks of clone %s: %w", name, err)

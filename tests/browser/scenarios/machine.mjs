@@ -49,7 +49,7 @@ await scenario(async () => {
     await gateway.getByText("Create a snapshot").click();
     await gateway.getByLabel("Snapshot name").fill(name);
     await press(gateway, "Create snapshot");
-    await sees(gateway, "#snapshot .outcome", "is committed");
+    await sees(gateway, "#snapshot .outcome", "is created");
   };
 
   await step("the VM is protected", gateway, async () => {

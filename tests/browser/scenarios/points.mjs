@@ -24,7 +24,7 @@ await scenario(async () => {
     await must("nbdcopy", facts.image, `nbd://${facts.nbd}/vm1`);
     await page.getByLabel("Snapshot name").fill("before");
     await page.getByRole("button", { name: "Create snapshot" }).click();
-    await sees(page, "[role=status]", "is committed and kept");
+    await sees(page, "[role=status]", "Snapshot before is created");
     await sees(page, "#points", "before");
     await must("debugfs", "-w", "-R", `write ${facts.fresh} /home/fresh.txt`, facts.image);
     await must("nbdcopy", facts.image, `nbd://${facts.nbd}/vm1`);
@@ -114,7 +114,7 @@ await scenario(async () => {
   await step("give another name to a point", page, async () => {
     await page.goto("/groups/main/points/after");
     await page.getByLabel("Name", { exact: true }).fill("kept");
-    await page.getByRole("button", { name: "Rename" }).click();
+    await page.getByRole("button", { name: "Save snapshot" }).click();
     await page.waitForURL("**/points/kept");
     await sees(page, "h1", "Snapshot kept");
   });
@@ -125,7 +125,7 @@ await scenario(async () => {
     if (await page.getByLabel("in spite of this warning").isVisible()) throw new Error("a warning is confirmed before it is given");
     await page.getByLabel("Type revert to confirm").fill("revert");
     await page.getByRole("button", { name: "Revert the volume" }).click();
-    await sees(page, ".outcome", "Reverted.");
+    await sees(page, ".outcome", "Reverted vm1");
     await accessible(page, "point-reverted");
     await page.goto("/groups/main");
     await sees(page, "main", "before-revert-");

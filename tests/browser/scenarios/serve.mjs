@@ -41,7 +41,7 @@ await scenario(async () => {
     await page.reload();
     await sees(page, "#operations", /Fail over and serve.*does not stop the operation/);
     await page.unroute("**/api/v1/jobs/*");
-    await sees(page, "#operations", "The volumes are served.");
+    await sees(page, "#operations", "Gateway gw2 serves the volumes");
     await accessible(page, "reloaded");
   });
 

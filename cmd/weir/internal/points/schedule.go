@@ -1,10 +1,8 @@
 package points
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -150,20 +148,12 @@ func showSchedules(p *output.Printer, list []api.Schedule) {
 	p.Row("GROUP", "SCHEDULE", "WHEN", "EXPIRE", "HOOKS", "NEXT", "LATEST")
 
 	for _, s := range list {
-		when := "daily at " + cmp.Or(s.At, "00:00")
-		if every := durationText(s.EverySeconds); s.EverySeconds != 0 && every != "1d" {
-			when = fmt.Sprintf("every %s from %s", every, cmp.Or(s.At, "00:00"))
-		}
-		if len(s.Days) > 0 {
-			when = strings.Join(s.Days, ",") + " " + strings.TrimPrefix(when, "daily ")
-		}
-
 		hooks := "no"
 		if s.Consistent {
 			hooks = "yes"
 		}
 
-		p.Row(p.Group(s.Group), s.Name, strings.TrimSpace(when+" "+s.Zone), durationText(s.ExpireSeconds), hooks, output.Time(s.Next), output.OrDash(s.Last))
+		p.Row(p.Group(s.Group), s.Name, s.When(), s.ExpireText(), hooks, output.Time(s.Next), output.OrDash(s.Last))
 	}
 
 	for _, s := range list {
@@ -171,14 +161,4 @@ func showSchedules(p *output.Printer, list []api.Schedule) {
 			p.Line("schedule %s of group %s has failed: %s", s.Name, p.Group(s.Group), s.Error)
 		}
 	}
-}
-
-// durationText formats seconds in the largest unit that divides them.
-func durationText(seconds int64) string {
-	for i, unit := range []int64{24 * 3600, 3600, 60} {
-		if seconds%unit == 0 {
-			return fmt.Sprintf("%d%c", seconds/unit, "dhm"[i])
-		}
-	}
-	return fmt.Sprintf("%ds", seconds)
 }

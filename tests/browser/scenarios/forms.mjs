@@ -1,0 +1,230 @@
+// What the forms say about their calls, what they ask first, and the daily work that they cover.
+import { createServer } from "node:http";
+import { scenario, open, step, sees, accessible, firstLogin, password, run, facts } from "./lib.mjs";
+
+async function io(volume, command) {
+  const { code, out } = await run("qemu-io", "-f", "raw", "-c", command, `nbd://${facts.nbd}/${volume}`).done;
+  if (code !== 0 || out.includes("failed")) throw new Error(`${command}: ${out}`);
+}
+
+await scenario(async () => {
+  const page = await open();
+  const press = (name) => page.getByRole("button", { name, exact: true }).last().click();
+  const fill = (label, value) => page.getByLabel(label, { exact: true }).first().fill(value);
+  const api = (method, path, body) => page.evaluate(async ([method, path, body]) => {
+    const headers = { "X-CSRF-Token": document.querySelector('meta[name="csrf"]').content };
+    const answer = await fetch("/api/v1" + path, { method, headers, body: body && JSON.stringify(body) });
+    if (!answer.ok) throw new Error(await answer.text());
+    return answer.status === 204 ? null : answer.json();
+  }, [method, path, body]);
+  const setHidden = (hidden) => page.evaluate((hidden) => {
+    Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, hidden);
+
+  await step("the first volume gets its standby disk by a path", page, async () => {
+    await firstLogin(page);
+    await page.goto("/volumes");
+    await fill("Name", "v");
+    await fill("Size", "50 MB");
+    await page.locator("#chap").uncheck();
+    await fill("Addresses and networks", "127.0.0.1");
+    await fill("Standby disk", facts.standby + "/v.img");
+    await accessible(page, "first-volume");
+    await press("Create volume");
+    await sees(page, "#state", "Protected by recovery points and a standby disk");
+  });
+
+  await step("a snapshot gets an expiry, which a new name keeps", page, async () => {
+    await io("v", "write -P 3 0 1M");
+    await page.goto("/groups/v");
+    await fill("Snapshot name", "first");
+    await fill("Days until it expires", "2");
+    await press("Create snapshot");
+    await sees(page, ".outcome.ok", /Snapshot first is created. It expires at/);
+    await page.getByRole("link", { name: "Show the snapshot" }).click();
+    await sees(page, "#about", "until it expires");
+    await fill("Name", "three");
+    await press("Save snapshot");
+    await sees(page, "h1", "Snapshot three");
+    await sees(page, "#about", "until it expires");
+    await page.screenshot({ path: facts.shots + "/expiry.png", fullPage: true });
+  });
+
+  await step("a schedule is set and shown", page, async () => {
+    await page.goto("/groups/v");
+    await page.getByText("Set a schedule").click();
+    await fill("Name of the schedule", "weekly");
+    await page.getByLabel("sun").check();
+    await press("Save schedule");
+    await sees(page, ".outcome.ok", "Schedule weekly creates its next snapshot");
+    await sees(page, "#schedules tr", /weekly.*sun at 02:00.*14d/s);
+    await accessible(page, "schedule");
+  });
+
+  await step("the answer to a revert leads to the snapshot that undoes it, if there is one", page, async () => {
+    const revert = async (discard) => {
+      await page.getByText("Revert v", { exact: true }).click();
+      await page.getByLabel("Discard unsent writes").setChecked(discard);
+      await fill("Type revert to confirm", "revert");
+      await press("Revert the volume");
+    };
+    await io("v", "write -P 4 0 1M");
+    await page.goto("/groups/v/restore?point=three");
+    await revert(false);
+    await page.getByRole("link", { name: "Select that snapshot" }).click();
+    await sees(page, "#selected h2", "Snapshot before-revert");
+    await revert(true);
+    await sees(page, ".outcome", "this revert cannot be undone");
+    await io("v", "read -P 4 0 1M");
+  });
+
+  await step("browsing does not ignore a typed time", page, async () => {
+    await fill("Time", "1 second ago");
+    await page.getByRole("link", { name: "Browse files" }).click();
+    await sees(page, "#selected .outcome.bad", "is not selected yet");
+  });
+
+  await step("a receiver that fails the test is named", page, async () => {
+    let broken = false;
+    const hook = createServer((request, answer) => answer.writeHead(broken && request.url === "/b" ? 500 : 200).end());
+    await new Promise((listening) => hook.listen(0, "127.0.0.1", listening));
+    try {
+      const add = (path) => api("POST", "/alerts/receivers", { webhook_url: `http://127.0.0.1:${hook.address().port}${path}` });
+      const a = await add("/a"), b = await add("/b");
+      broken = true;
+      await page.goto("/settings");
+      await press("Send a test message");
+      await sees(page, ".outcome.warn", new RegExp(`accepted by .*${a.id}.*${b.id}\\) has failed: .*500`, "s"));
+    } finally {
+      hook.close();
+    }
+  });
+
+  await step("no form reports a refused call as done, sends unchanged settings, or takes an empty field for 0", page, async () => {
+    await api("POST", "/clones", { group: "v", point: "three", name: "c", writable: true });
+    const refusal = { title: "conflict", status: 409, detail: 'conflict: "files.img" is refused' };
+    let sent = 0;
+    await page.route("**/api/v1/**", (route) => {
+      if (route.request().method() === "GET") return route.continue();
+      sent++;
+      return route.fulfill({ status: 409, json: refusal });
+    });
+
+    for (const path of ["/volumes", "/volumes/v", "/groups", "/groups/v", "/groups/v/points/three", "/groups/v/restore?point=three", "/groups/v/migration", "/clones/c", "/cluster", "/settings", "/password"]) {
+      await page.goto(path);
+      await setHidden(true); // no update replaces a form
+      for (const form of await page.locator("form[data-call]").all()) await tryForm(form, () => sent);
+    }
+    await page.unroute("**/api/v1/**");
+  });
+
+  await step("a rule that deletes points is previewed, and can be declined", page, async () => {
+    for (const pattern of [5, 6, 7]) {
+      await io("v", `write -P ${pattern} 0 4k`);
+      await api("POST", "/volumes/v/wait");
+    }
+    await page.goto("/groups/v/settings");
+    for (const [label, count] of [["newest", "1"], ["minutely", "0"], ["hourly", "0"], ["journal hours", "0"]]) await fill(label, count);
+    await press("Set the rule");
+    await sees(page, "#question", /cannot be brought back.*would be deleted/s);
+    await accessible(page, "question");
+    await press("Cancel");
+    await sees(page, ".outcome", "Nothing was changed");
+    if (!(await api("GET", "/groups/v/retention")).default) throw new Error("the declined rule is set");
+    await press("Set the rule");
+    await page.locator("#question .danger").click();
+    await sees(page, ".outcome.ok", "The rule is set, and keeps 1 last");
+  });
+
+  await step("a live update keeps the buttons that have not changed", page, async () => {
+    await page.goto("/groups/v");
+    const button = await page.getByRole("button", { name: "Delete clone c" }).elementHandle();
+    await io("v@c", "write -P 9 0 8M");
+    await sees(page, "#clones", "8.0 MiB");
+    if (!await button.evaluate((b) => b.isConnected)) throw new Error("the button was replaced");
+  });
+
+  await step("a click outlasts an update that replaces its button", page, async () => {
+    await page.getByRole("button", { name: "End schedule weekly" }).hover();
+    await page.mouse.down();
+    await api("PUT", "/groups/v/schedules/yearly", { expire_seconds: 3600 });
+    await page.waitForTimeout(1200);
+    await page.mouse.up();
+    await sees(page, "#schedules tbody", /^(?!.*weekly).*yearly/s);
+  });
+
+  await step("the deletion of a clone with writes is confirmed first", page, async () => {
+    await press("Delete clone c");
+    await sees(page, "#question", "what was written to v@c, which stores 8.0 MiB");
+    await page.keyboard.press("Escape");
+    await sees(page, "#clones .outcome", "Nothing was changed");
+    await io("v@c", "read -P 9 0 8M");
+  });
+
+  await step("a tab that was hidden equals a reloaded one", page, async () => {
+    await page.goto("/groups/v/points/three");
+    await sees(page, "#open", "Existing clones");
+    await setHidden(true);
+    await api("DELETE", "/clones/c?force=true");
+    await setHidden(false);
+    await page.locator("#open:empty").waitFor({ state: "attached" });
+  });
+
+  await step("the default directory is offered for the standby disk of a volume", page, async () => {
+    await api("PATCH", "/cluster/defaults", { standby_directory: facts.standby });
+    await page.goto("/volumes");
+    await sees(page, "form", "Standby disk");
+    if (!(await page.locator("select#standby").inputValue()).endsWith(facts.standby)) throw new Error("the directory is not selected");
+    await fill("Name", "v");
+    await press("Create volume");
+    await sees(page, ".outcome.bad", /Volume "v" exists/);
+  });
+
+  await step("a password is changed", page, async () => {
+    await page.goto("/settings");
+    await page.getByRole("link", { name: "Change your password" }).click();
+    await sees(page, "h1", "Change your password");
+    await fill("Present password", password);
+    await fill("New password", "another horse 8");
+    await fill("Repeat the password", "another horse 9");
+    await press("Change password");
+    await sees(page, ".outcome.bad", "differ");
+    await fill("Repeat the password", "another horse 8");
+    await press("Change password");
+    await sees(page, ".outcome.ok", "Your password is changed");
+    await accessible(page, "password");
+  });
+});
+
+// tryForm submits a form while every call is refused. sent returns the number of calls so far.
+async function tryForm(form, sent) {
+  const name = await form.getAttribute("data-call"), before = sent();
+  const submit = () => form.evaluate(async (f) => {
+    f.dispatchEvent(new Event("submit", { bubbles: true, cancelable: true })); // without the browser's own checks
+    while (f.dataset.running !== undefined) await new Promise((resolve) => setTimeout(resolve, 10));
+    const shown = f.querySelector(".outcome") ?? document.querySelector(`#${f.closest("[data-errors]")?.dataset.errors} .outcome`);
+    return `${shown?.className}: ${shown?.innerText}`;
+  });
+  const expect = async (pattern, calls) => {
+    const said = await submit();
+    if (!pattern.test(said) || sent() - before !== calls) throw new Error(`${name}: ${sent() - before} calls, and “${said}”`);
+  };
+
+  await form.evaluate((f) => { for (let d = f; (d = d.parentElement.closest("details"));) d.open = true; });
+  if (await form.getAttribute("data-keep") !== null) await expect(/idle: Nothing was changed/, 0);
+
+  await form.evaluate((f) => {
+    f.dataset.sent = "";
+    for (const field of f.querySelectorAll("input:not([type=hidden], [type=checkbox], [type=radio])")) field.value ||= field.dataset.confirm ?? "1";
+  });
+  const numbers = form.locator("[type=number]:not([data-skip])");
+  for (const field of await numbers.all()) {
+    const value = await field.inputValue();
+    await field.fill("");
+    await expect(/bad: Enter a number/, 0);
+    await field.fill(value);
+  }
+
+  await expect(/bad: "files.img" is refused/, 1);
+}
