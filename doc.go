@@ -21,8 +21,8 @@
 //	cmd         appliance, admin, target/shell, target/textfile
 //	tests       everything
 //
-// Test code in any package may also import tests/testenv. Only test code may import a package whose
-// name ends in "test".
+// Test code in any package may also import tests/testenv and the packages below it. Only test code
+// may import a package whose name ends in "test".
 //
 // Package admin knows the system only through the interfaces that it declares, and package
 // appliance implements them.

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/hubtest"
-	"github.com/weirstor/weir/tests/harness/mailbox"
 	"github.com/weirstor/weir/tests/testenv"
+	"github.com/weirstor/weir/tests/testenv/mailbox"
 )
 
 // A site of two hosts is protected, lost and brought back by pressing the main button of each page.

@@ -59,14 +59,14 @@ func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, d
 // Their tests may import what the directory may.
 var innermost = []string{"intercept/ident", "intercept/leaf", "target/crc32c"}
 
-// testEnv is the package that test code anywhere in the tree may import.
+// testEnv is the package that test code anywhere in the tree may import, like those below it.
 const testEnv = "tests/testenv"
 
 // CheckImports returns a message for each import of f that t does not allow.
 func CheckImports(t Table, f *File) []string {
 	var bad []string
 	for _, pkg := range f.Imports() {
-		if pkg == testEnv && f.TestCode() {
+		if strings.HasPrefix(pkg+"/", testEnv+"/") && f.TestCode() {
 			continue
 		}
 		if !t.Allows(f.Top(), pkg) {

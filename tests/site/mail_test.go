@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/tests/harness/mailbox"
 	"github.com/weirstor/weir/tests/testenv"
+	"github.com/weirstor/weir/tests/testenv/mailbox"
 )
 
 // TestMailsOfALostSite gets through the loss and return of two hosts with the commands in the

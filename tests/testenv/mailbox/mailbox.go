@@ -3,10 +3,15 @@ package mailbox
 import (
 	"bytes"
 	"cmp"
+	"crypto/x509"
+	_ "embed"
+	"encoding/json"
+	"encoding/pem"
 	"io"
 	"mime"
 	"mime/quotedprintable"
 	"net"
+	"net/http/httptest"
 	"net/mail"
 	"os"
 	"os/exec"
@@ -36,15 +41,63 @@ type Mail struct {
 	id string // begins with the time of the mail
 }
 
-// Start starts a server that ends with the test.
+//go:embed server.py
+var serverScript string
+
+// Login is what a server demands after STARTTLS.
+type Login struct {
+	User, Password string
+	Mechanism      string // the only one that it offers: PLAIN or LOGIN
+}
+
+// settings is the argument of serverScript.
+type settings struct {
+	Login
+	Address, Dir string
+	KeyPair      string // a PEM file
+}
+
+// Start starts a server without TLS that ends with the test.
 func Start(t testing.TB) *Box {
+	t.Helper()
+	return start(t, settings{})
+}
+
+// StartWithLogin is like Start for a server that accepts mail only after STARTTLS and a login. The
+// file ca has its certificate.
+func StartWithLogin(t testing.TB, login Login) (_ *Box, ca string) {
+	t.Helper()
+	web := httptest.NewTLSServer(nil) // its certificate is valid for the loopback address
+	web.Close()
+
+	key, err := x509.MarshalPKCS8PrivateKey(web.TLS.Certificates[0].PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	keyPair := filepath.Join(t.TempDir(), "server.pem")
+	text := slices.Concat(
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
+	if err := os.WriteFile(keyPair, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	return start(t, settings{Login: login, KeyPair: keyPair}), keyPair
+}
+
+func start(t testing.TB, s settings) *Box {
 	t.Helper()
 	if err := exec.Command(python, "-c", "import aiosmtpd").Run(); err != nil {
 		testenv.Missing(t, "python3-aiosmtpd is not installed: %v", err)
 	}
 
 	b := &Box{t, testenv.Address(t), filepath.Join(t.TempDir(), "mail")}
-	server := exec.CommandContext(t.Context(), python, "-m", "aiosmtpd", "--nosetuid", "--listen", b.address, "--class", "aiosmtpd.handlers.Mailbox", b.dir)
+	s.Address, s.Dir = b.address, b.dir
+	argument, err := json.Marshal(s)
+	b.check(err)
+
+	server := exec.CommandContext(t.Context(), python, "-W", "ignore", "-c", serverScript, string(argument))
 	server.Stderr, server.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	b.check(server.Start())
 	t.Cleanup(func() { _ = server.Wait() }) // the context has killed it
