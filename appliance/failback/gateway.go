@@ -303,6 +303,9 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 			g.swapRechecked(p.Group, "")
 		}
 		err = g.images(p).Sync(ctx, p, api.Point{}, report)
+		if err == nil && o.Hold && p.Served { // the operator must learn of attached hosts before choosing the downtime
+			err = g.images(p).Preflight(ctx, p)
+		}
 	case Finish:
 		if p.Phase == saved {
 			err = g.enterAfter(g.images(p).Sync(ctx, p, o.Last, report), p, complete)

@@ -35,7 +35,7 @@ func (r *Record) failure(m *Machine) string {
 func (r *Record) markBlocked(now time.Time) {
 	for _, m := range r.Machines {
 		switch m.Blocked = ""; {
-		case r.failure(m) == "":
+		case r.failure(m) == "", r.Hold && m.Activity[AtHome].Waits: // hosts have time until the hold ends
 			m.Failing = time.Time{}
 		case m.Failing.IsZero():
 			m.Failing = now
