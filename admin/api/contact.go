@@ -45,6 +45,15 @@ func (c GatewayContact) Current() bool {
 	return c.State == GatewayHeard && c.UnheardSeconds < currentFor.Seconds()
 }
 
+// onlineSeconds is the age of its last contact up to which a gateway counts as online.
+const onlineSeconds = 15
+
+// Online reports whether the gateway is running and reachable. Unlike Current, it also applies to a
+// group that has left the gateway.
+func (c GatewayContact) Online() bool {
+	return c.State != GatewayStopped && !c.Heard.IsZero() && c.UnheardSeconds < onlineSeconds
+}
+
 // Text says when the gateway last made contact.
 func (c GatewayContact) Text() string {
 	who := "gateway " + c.Name

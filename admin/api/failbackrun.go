@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -284,6 +286,12 @@ func (r FailbackRun) Advice() string {
 	return advice
 }
 
+// WaitsForHosts reports whether hosts must detach before the failback can proceed.
+func (r FailbackRun) WaitsForHosts() bool {
+	hosts, _ := r.firstError(true)
+	return hosts != ""
+}
+
 func (r FailbackRun) firstError(waits bool) (cause, advice string) {
 	i := slices.IndexFunc(r.Machines, func(m FailbackMachine) bool { return m.Error != "" && m.Waits == waits })
 	if i < 0 {
@@ -314,9 +322,31 @@ func (r FailbackRun) Health() Health {
 	}
 }
 
-// Text returns the stage and its meaning. An obstacle, or the hosts for which the failback waits,
-// replace that meaning.
+// Text returns the stage and its meaning, and names the volumes that no host can attach. An
+// obstacle, or the hosts for which the failback waits, replace that meaning.
 func (r FailbackRun) Text() string {
+	if closed := r.ClosedText(); closed != "" {
+		return r.stageText() + "; " + closed
+	}
+	return r.stageText()
+}
+
+// ClosedText names the volumes that are closed at both sites, or returns "".
+func (r FailbackRun) ClosedText() string {
+	var volumes []string
+	for _, m := range r.Machines {
+		if m.Closed() {
+			volumes = append(volumes, m.Volumes()...)
+		}
+	}
+
+	if len(volumes) == 0 {
+		return ""
+	}
+	return "closed at both sites: " + english.PluralWord(len(volumes), "volume", "") + " " + ShortList(volumes, 8)
+}
+
+func (r FailbackRun) stageText() string {
 	switch cause, _ := r.Obstacle(); {
 	case cause != "" && r.Stage == StageHeld:
 		return "held up after the copy: " + cause
@@ -419,6 +449,12 @@ func (m FailbackMachine) ServedBy() string {
 		}
 	}
 	return ""
+}
+
+// Closed reports whether the standby site has handed the volumes over, and their home has not opened
+// them yet. That lasts at least until the hosts of all other groups have detached.
+func (m FailbackMachine) Closed() bool {
+	return m.Served && slices.Contains(m.Finished, "stop") && !slices.Contains(m.Finished, "start")
 }
 
 // Cause returns the first line of the error.

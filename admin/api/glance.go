@@ -110,6 +110,8 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 		return NeedsPerson, g.Recovery.Reason
 	case g.Failback == FailbackFailed:
 		return NeedsPerson, "its failback has failed"
+	case g.Closed:
+		return Moving, "failback: its volumes are closed at both sites"
 	case g.Migration == "fenced":
 		return NeedsPerson, "its cutover is not finished"
 	case g.Failback != "":

@@ -26,6 +26,7 @@ type Group struct {
 	Health    Health `json:"health,omitzero" doc:"health of this group alone; only at a gateway"`
 	Migration string `json:"migration,omitempty" enum:"following,cutover,fenced,done,aborted" doc:"state of its latest migration; absent: it has had none. A provider reports only following, until the source is fenced"`
 	Failback  string `json:"failback,omitempty" enum:"filling,following,returning,failed" doc:"state of its return to this gateway; absent: none is under way"`
+	Closed    bool   `json:"closed,omitempty" doc:"a failback has closed its volumes at the standby site, and has not opened them at home yet"`
 
 	Recovery Recovery      `json:"recovery,omitzero" doc:"absent while the group is not open"`
 	Standby  StandbyPolicy `json:"standby,omitzero" doc:"at a provider: as its gateway reports it"`

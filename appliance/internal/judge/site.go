@@ -2,6 +2,7 @@ package judge
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -9,7 +10,7 @@ import (
 // SiteVerdict is the situation of a site, and the part that each machine has in it.
 type SiteVerdict struct {
 	Situation *api.Situation // nil if the site has only attached volumes and no plans
-	Members   []Member
+	Members   []Member       // a node has them without a situation too, for its mails
 
 	status    *api.Status
 	nodePages map[string]string
@@ -26,14 +27,13 @@ type Member struct {
 var IncidentStages = []api.SiteStage{api.SiteFailingOver, api.SiteHostLost, api.SiteFailbackStalled, api.SiteFailingBack, api.SiteNotStarted,
 	api.SiteHostBack, api.SiteFailedOver}
 
-// onlineSeconds is the age of its last contact up to which a host counts as online.
-const onlineSeconds = 15
-
 // Site judges a site from a daemon's status and the verdicts about its machines. It does no I/O,
 // and does not modify its arguments. nodePages has the addresses of the consoles of the nodes.
 func Site(st *api.Status, list api.MachineList, nodePages map[string]string) SiteVerdict {
 	v := SiteVerdict{status: st, nodePages: nodePages}
-	if len(st.Volumes) > 0 && len(st.Plans) == 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) {
+	hasMachines := slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" })
+	onlyVolumes := len(st.Volumes) > 0 && len(st.Plans) == 0 && !hasMachines
+	if onlyVolumes && st.Role != api.RoleProvider {
 		return v
 	}
 
@@ -45,6 +45,10 @@ func Site(st *api.Status, list api.MachineList, nodePages map[string]string) Sit
 		case m.State != api.MachineRetired:
 			v.Members = append(v.Members, Member{m, v.stageOf(m, hosts[m.Home.Gateway])})
 		}
+	}
+
+	if onlyVolumes {
+		return v
 	}
 
 	s := v.mostUrgent(list)
@@ -59,25 +63,37 @@ func Site(st *api.Status, list api.MachineList, nodePages map[string]string) Sit
 }
 
 // volumeGroups describes the groups of attached volumes as machines, because they are lost and
-// failed over with their host too.
+// failed over with their host too. A group that was cut over counts while nothing protects it.
 func volumeGroups(st *api.Status, machines []api.MachineStatus) (out []api.MachineStatus) {
 	for _, g := range st.Groups {
-		if g.Awaited() && !slices.ContainsFunc(machines, func(m api.MachineStatus) bool { return m.GroupID == g.ID }) {
-			m := api.MachineStatus{
-				Name:     g.FullName(),
-				Group:    g.FullName(),
-				GroupID:  g.ID,
-				State:    api.MachineProtected,
-				Recovery: g.Recovery,
-				Home:     api.MachinePlace{Gateway: g.Gateway.Name},
-			}
-
-			if m.Plan, _ = api.PlanOf(st.Plans, g.ID); g.Recovery.AtRisk() {
-				m.State, m.Reason = api.MachineAtRisk, g.Recovery.Reason
-			}
-
-			out = append(out, m)
+		listed := slices.ContainsFunc(machines, func(m api.MachineStatus) bool { return m.GroupID == g.ID })
+		cutOver := g.Gateway != nil && g.Elsewhere != nil && g.Elsewhere.Servable() && g.Recovery.AtRisk()
+		if listed || !(g.Awaited() || cutOver || (g.Gateway != nil && g.Closed)) {
+			continue
 		}
+
+		m := api.MachineStatus{
+			Name:     g.FullName(),
+			Group:    g.FullName(),
+			GroupID:  g.ID,
+			State:    api.MachineProtected,
+			Recovery: g.Recovery,
+			Home:     api.MachinePlace{Gateway: g.Gateway.Name},
+		}
+		m.Plan, _ = api.PlanOf(st.Plans, g.ID)
+
+		switch {
+		case g.Closed: // the gateway that has handed it over is not its home
+			m.State, m.Away = api.MachineMoved, true
+			m.Home.Gateway, _, _ = strings.Cut(g.Title(), "/")
+		case cutOver:
+			m.State, m.Away = api.MachineMoved, true
+			m.Live.Node = g.Elsewhere.Node
+		case g.Recovery.AtRisk():
+			m.State, m.Reason = api.MachineAtRisk, g.Recovery.Reason
+		}
+
+		out = append(out, m)
 	}
 
 	return out
@@ -114,7 +130,7 @@ func hostStates(st *api.Status) map[string]hostState {
 			state = hostStopped
 		case c.State == api.GatewayUnknown:
 			state = hostUnknown
-		case !c.Heard.IsZero() && c.UnheardSeconds < onlineSeconds:
+		case c.Online():
 			state = hostOnline
 		}
 

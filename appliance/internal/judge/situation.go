@@ -195,7 +195,7 @@ func (w *wording) failingBack(r api.FailbackRun) {
 	case w.Stage == api.SiteFailbackStalled:
 		w.Level, w.Text = "error", sentence(r.Health().Reason)
 		w.Step, w.Label = api.StepRepair, "Show what to do"
-		w.Advice = "The failback continues when you have removed the cause."
+		w.Advice = strings.TrimSpace("The failback continues when you have removed the cause. " + sentence(r.ClosedText()))
 	case len(r.WaitsFor) > 0:
 		w.Hosts, w.Step, w.Label, w.Command = r.WaitsFor, api.StepFailBack, "Authorize the failback", r.Command()
 		w.Text, w.Advice = sentence(w.hosts("has", "have")+" not authorized "+name+" yet"), "The machines keep running at the standby site."
@@ -205,7 +205,7 @@ func (w *wording) failingBack(r api.FailbackRun) {
 		if st := w.site.status; st.Role == api.RoleProvider || !slices.Contains(r.WaitsFor, st.Node) {
 			w.At = "host " + r.WaitsFor[0]
 		}
-	case r.Stage == api.StageHeld:
+	case r.Stage == api.StageHeld && !r.WaitsForHosts():
 		w.Text, w.Step, w.Label, w.Command = sentence(name+" is ready to restart the machines at home"), api.StepFailBack, "Finish the failback", r.Command()
 		if r.OnlyVolumes() {
 			w.Text = sentence(name + " is ready to serve the volumes at home")
@@ -264,7 +264,7 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."
 		w.failBack(api.StepFailBack, "Fail back")
 	case len(v.Members) == 0:
-		w.Stage, w.Text = api.SiteEmpty, "No machine is protected yet."
+		w.Stage, w.Text = api.SiteEmpty, "Nothing is protected yet."
 		if w.step(api.StepProtect, "Protect machines", "/protect", "protect", "vm", "--all"); st.Role == api.RoleProvider {
 			w.At = "each source host"
 		}

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -12,6 +13,31 @@ func adviseFailbacks(groups []api.Group, runs []api.FailbackRun) {
 	for i, g := range groups {
 		if run, found := failbackOf(g, runs); found && isReadOnly(g.Health) {
 			groups[i].Health.Action = nextStepOf(run)
+		}
+	}
+}
+
+// markReturning corrects the groups of attached volumes that a failback hands over. The serving
+// gateway does that by a migration, after which the cluster no longer reports the group's home.
+func markReturning(groups []api.Group, runs []api.FailbackRun) {
+	for i := range groups {
+		g := &groups[i]
+		run, found := failbackOf(*g, runs)
+		if !found {
+			continue
+		}
+
+		m := run.Machines[slices.IndexFunc(run.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.ID })]
+		if !m.Served {
+			continue
+		}
+
+		g.Closed = m.Closed()
+		if run.Stage == api.StageStopping && (g.Migration == "following" || g.Migration == "cutover") {
+			g.Migration = ""
+		}
+		if g.Gateway != nil && g.Gateway.Name != m.Home {
+			g.Gateway.Home = m.Title()
 		}
 	}
 }

@@ -86,9 +86,9 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 		}
 
 		s, state := site.Describe(stage, members), string(stage)+" "+p.machines
-		overall := site.Situation.Text
-		if overall == s.Text {
-			overall = ""
+		overall := ""
+		if whole := site.Situation; whole != nil && whole.Text != s.Text {
+			overall = whole.Text
 		}
 
 		switch was := l.announced[ids[0]].Stage; {
@@ -144,8 +144,8 @@ func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all [
 		})
 	case api.SiteNotStarted, api.SiteFailbackStalled:
 		return age >= faultSettles
-	case api.SiteFailedOver, api.SiteHostBack: // the mail says whether the standby host protects the VMs, which takes a moment
-		if slices.ContainsFunc(members, func(m judge.Member) bool { return m.Kind == api.SourceVM && m.Protector == "" }) {
+	case api.SiteFailedOver, api.SiteHostBack: // the mail says whether a standby gateway protects the data, which takes a moment
+		if slices.ContainsFunc(members, func(m judge.Member) bool { return m.Kind != api.SourceServer && m.Protector == "" }) {
 			return age >= faultSettles
 		}
 	}

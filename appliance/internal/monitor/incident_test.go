@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -142,13 +143,20 @@ func (s *watchedSite) tick() {
 	}
 
 	st, list := s.other, api.MachineList{}
-	st.Role, st.Node, st.Addresses.Page, st.Plans = api.RoleProvider, "p1", "https://p1:7700/", []api.PlanSummary{s.plan}
+	st.Role, st.Node, st.Addresses.Page = api.RoleProvider, "p1", "https://p1:7700/"
+	if s.plan.Name != "" {
+		st.Plans = []api.PlanSummary{s.plan}
+	}
 
 	for _, f := range judge.AllFromCluster(seen, nil, s.now) {
 		f.Plans = st.Plans
 		v := judge.Machine(f)
-		st.Groups, list.Items = append(st.Groups, judge.Group(f)), append(list.Items, v.MachineStatus)
-		if r := &st.Plans[0].Readiness; v.Away || v.Unready != "" {
+		st.Groups = append(st.Groups, judge.Group(f))
+		if v.Kind != "" || describe.Served(f.Cluster) {
+			list.Items = append(list.Items, v.MachineStatus)
+		}
+		if len(st.Plans) > 0 && (v.Away || v.Unready != "") {
+			r := &st.Plans[0].Readiness
 			r.Problems = append(slices.Clip(r.Problems), v.Name+" is not ready")
 		}
 	}
@@ -161,7 +169,7 @@ func (s *watchedSite) tick() {
 }
 
 // expect lets seven minutes pass, which is longer than the delays of the rules, and checks that one
-// mail has each text.
+// mail has each text. The stage "" stands for no situation.
 func (s *watchedSite) expect(stage api.SiteStage, texts ...string) {
 	s.t.Helper()
 	s.mails = nil
@@ -169,7 +177,7 @@ func (s *watchedSite) expect(stage api.SiteStage, texts ...string) {
 		s.tick()
 	}
 
-	ok := len(s.mails) == len(texts) && (s.situation.Stage == stage || s.ticks == s.restartAt)
+	ok := len(s.mails) == len(texts) && (cmp.Or(s.situation, new(api.Situation)).Stage == stage || s.ticks == s.restartAt)
 	for i := 0; ok && i < len(texts); i++ {
 		ok = strings.Contains(s.mails[i].Topic+" "+s.mails[i].State+" "+s.mails[i].Text, texts[i])
 	}

@@ -310,6 +310,7 @@ func (s *Overview) gatherStatus() api.Status {
 		st.Volumes = describe.Volumes(seen)
 	}
 
+	markReturning(st.Groups, st.Failbacks)
 	countStalled(st.Groups, disks)
 	useHomeNamesInGroups(s.proc.EventLog.HomeNames(), st.Groups)
 	st.Health = s.health(&st)

@@ -50,6 +50,11 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 		case isAway(g, p.Node) && verdict.Kind == api.SourceServer && describe.HasProtector(g):
 			f.AddProblem(fmt.Sprintf("%s has been failed over to %s", m.Group, verdict.Live.Where()),
 				api.Step("To see how it returns, run", "weir machine show "+shell.Word(verdict.Name)))
+		case isAway(g, p.Node) && verdict.Kind == "" && describe.Served(g):
+			f.AddProblem(fmt.Sprintf("%s has been moved to %s", m.Group, verdict.Live.Where()),
+				api.Step("To bring it home, run", "weir failback --plan "+shell.Word(p.Plan.Name)))
+		case isAway(g, p.Node) && verdict.Kind == "":
+			f.AddProblem(fmt.Sprintf("%s has been cut over or failed over, and no gateway protects its volumes", m.Group), "")
 		case isAway(g, p.Node):
 			f.AddProblem(fmt.Sprintf("%s has been cut over or failed over, and no gateway protects its machine", m.Group), "")
 		case other != nil:
