@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -16,6 +17,7 @@ type banners struct {
 	Moves     []moveBanner // of failbacks
 	Served    []servedGroup
 	Summary   stateLabel // shown if its text is set
+	NoServer  bool       // no gateway could serve the volumes after a failover
 	Notices   []banner
 	Cutovers  []moveBanner // follow the notices, because they report no fault
 }
@@ -72,7 +74,7 @@ func systemBanners(st api.Status) banners {
 	case len(out.Notices) == 0 && len(st.Volumes) == 0:
 		out.Summary = stateLabel{Mark: "ok", Text: "Weir is running. Nothing is protected yet."}
 	case len(out.Notices) == 0:
-		out.Summary = stateLabel{Mark: "ok", Text: "No problems." + readiness(st.Groups)}
+		out.Summary = stateLabel{Mark: "ok", Text: noProblems + readiness(st.Groups)}
 	}
 
 	return out
@@ -102,6 +104,35 @@ func joinByHome(groups []servedGroup) (joined []servedGroup) {
 	return joined
 }
 
+const noProblems = "No problems."
+
+// allReplicated is all that the groups show. Whether a failover would work also depends on a gateway
+// at the standby site, which only a node knows.
+const allReplicated = " Every group has recovery points and standby disks."
+
+// withServer says, at a node without problems, whether a gateway could serve the volumes.
+func (b banners) withServer(v *visit) banners {
+	hasVolumes := slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return g.Awaited() && g.Attached() })
+	switch {
+	case !v.atNode() || !hasVolumes || b.Summary.Mark != "ok":
+	case !v.hasServer():
+		b.NoServer = true
+		b.Summary.Text = strings.TrimSpace(strings.TrimPrefix(b.Summary.Text, noProblems))
+	case b.Summary.Text == noProblems+allReplicated:
+		b.Summary.Text = noProblems + " Every group is ready for a failover."
+	}
+	return b
+}
+
+// hasServer reports whether the site of this node has a gateway that is not known to be down.
+func (v *visit) hasServer() bool {
+	list, _ := v.site.opt.Source.MachineList() // a daemon that has not started serves nothing
+	return slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool {
+		_, offline := contactWith(v.status, h.Gateway)
+		return h.Standby && !offline
+	})
+}
+
 // readiness says how much protection the groups have, when none has a problem.
 func readiness(groups []api.Group) (text string) {
 	count := map[string]int{}
@@ -124,7 +155,7 @@ func readiness(groups []api.Group) (text string) {
 		text += " The state of " + english.Plural(n, "group", "") + " is not known at the moment."
 	}
 	if text == "" && count[api.RecoveryReady] > 0 {
-		return " Every group is ready for a failover."
+		return allReplicated
 	}
 	return text
 }

@@ -28,6 +28,10 @@ func (s *Site) failbackPage() *page {
 			v.model = v.lostFailback(ctx, scope)
 			return nil
 		},
+		variant: func(v *visit) string {
+			g, stranded := v.strandedGroup(v.failbackScope())
+			return fmt.Sprint(stranded, g.ID)
+		},
 	}
 }
 
@@ -110,6 +114,8 @@ type failbackActions struct {
 	Awaited       []gatewayLink // the gateways that must authorize it
 	Active, Ended bool
 	Held          bool
+	HostsAtHome   bool     // hosts must detach the outdated volumes before the downtime can begin
+	Offline       []string // the unreachable homes of Away
 	Cancelable    bool
 	AtNode, Admin bool
 }
@@ -154,6 +160,7 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		}
 
 		next.Command = run.Command()
+		next.HostsAtHome = next.Held && run.WaitsForHosts()
 		next.addHomeHosts(v, *run)
 	} else {
 		away := awayMachines(list, scope)
@@ -163,6 +170,11 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 			})
 		}
 		next.Away = selectionOf(away, v.wantedFailback())
+		for _, home := range next.Away {
+			if _, offline := contactWith(v.status, home.Host); offline {
+				next.Offline = append(next.Offline, home.Host)
+			}
+		}
 	}
 
 	if g, found := v.strandedGroup(scope); found {

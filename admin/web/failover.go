@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,6 +17,8 @@ func (s *Site) failoverPage() *page {
 		role:  RoleViewer,
 		open:  openFailover,
 		parts: failoverDiskParts,
+
+		variant: failoverVariant,
 	}
 }
 
@@ -28,8 +31,9 @@ type failoverForm struct {
 	Problem         *api.Problem // why there is no review
 	Change          string       // the address of the selection
 
-	HasMachines bool // there are protected machines or plans
-	HasVolumes  bool // there are attached volumes that no plan starts, or that this site serves
+	OffersPlan   bool // the page begins with the failover of a plan
+	HasVolumes   bool // there are attached volumes that no plan boots
+	HasUnplanned bool // some of those are in no plan, or have already left their home
 }
 
 // failoverReview is a review, sorted by what happens to the machines.
@@ -52,18 +56,10 @@ func openFailover(ctx context.Context, v *visit) error {
 	wanted, reviews := v.wantedFailover()
 	form := failoverForm{Start: v.queryList("start"), LeaveOff: v.queryList("leave_off")}
 	list, _ := v.site.opt.Source.MachineList() // runForm reports the error
-	form.HasMachines = len(v.status.Plans) > 0 || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" })
-
-	form.HasVolumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool {
-		if g.Home() != "" {
-			return true
-		}
-		plan, _ := api.PlanOf(v.status.Plans, g.ID)
-		return plan == "" && len(g.Volumes) > 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.GroupID == g.ID && m.Kind != "" })
-	})
 
 	var err error
 	form.runForm, err = v.runForm(ctx, wanted)
+	form.survey(v, list, reviews)
 	if form.Plan != nil && reviews && v.viewer.MayAdminister() {
 		form.Review, err = v.reviewFailover(ctx, form, wanted, list)
 	}
@@ -76,6 +72,36 @@ func openFailover(ctx context.Context, v *visit) error {
 	form.Change = "/failover?" + query.Encode()
 	v.model = form
 	return nil
+}
+
+// failoverVariant names what the page offers. A selection in the address is kept as it was reviewed.
+func failoverVariant(v *visit) string {
+	if !v.requested().All() {
+		return ""
+	}
+
+	list, _ := v.site.opt.Source.MachineList() // the page reports the error
+	_, reviews := v.wantedFailover()
+	form := failoverForm{runForm: runForm{HasMachines: v.hasMachines()}}
+	form.survey(v, list, reviews)
+	return fmt.Sprint(reviews, len(v.status.Plans), form.HasMachines, form.OffersPlan, form.HasVolumes, form.HasUnplanned)
+}
+
+// survey decides what the page offers first. Once the volumes of all plans have left their home, the
+// next step is the same as without a plan.
+func (f *failoverForm) survey(v *visit, list api.MachineList, reviews bool) {
+	f.OffersPlan = f.HasMachines || (len(v.status.Plans) > 0 && reviews)
+	for _, g := range v.status.Groups {
+		if len(g.Volumes) == 0 || startsAsMachine(v.status, list, g.ID) {
+			continue
+		}
+
+		plan, _ := api.PlanOf(v.status.Plans, g.ID)
+		hasLeft := g.Home() != "" || g.Elsewhere != nil
+		f.HasVolumes = true
+		f.HasUnplanned = f.HasUnplanned || plan == "" || hasLeft
+		f.OffersPlan = f.OffersPlan || (plan != "" && !hasLeft)
+	}
 }
 
 // wantedFailover returns the machines that the address names, or else those that the situation

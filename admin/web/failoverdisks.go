@@ -23,6 +23,7 @@ type gatewayFailover struct {
 	ServeForced   bool           // one of those needs force
 	NeedsForce    bool
 	Admin         bool
+	NoServer      bool // no gateway of this site could serve volumes
 }
 
 // HasChoice reports whether the form can fail over any group. The others need a new disk first.
@@ -103,8 +104,10 @@ func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
 		}
 	}
 
+	noServer := v.atNode() && !v.hasServer()
 	for _, g := range byGateway(views) {
 		g.Admin = v.viewer.MayAdminister()
+		g.NoServer = noServer
 		parts = append(parts, part{"groups-" + g.ID, "failovergroups", g}, part{"acts-" + g.ID, "failoveracts", g})
 	}
 

@@ -41,6 +41,8 @@ type fake struct {
 	discarded uint64 // bytes in the journal
 	names     api.HomeNames
 	hangs     bool // queries for points and clones wait until they are canceled
+
+	pointsAt map[string]api.Snapshot // by group ID; if set, the other groups have no point at any time
 }
 
 var _ Source = (*fake)(nil)

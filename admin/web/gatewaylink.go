@@ -15,6 +15,21 @@ type gatewayLink struct {
 	Here bool   // it is this daemon
 	Base string // the scheme and host of another daemon; empty if the browser cannot reach it
 	back string // the page that has the link
+
+	Offline bool // the node knows that it is down or unreachable
+}
+
+// contactWith says what a node knows about a gateway, which is known only by its groups.
+func contactWith(st api.Status, gateway string) (online, offline bool) {
+	for _, g := range st.Groups {
+		if c := g.Gateway; c != nil && c.Name == gateway && c.State != api.GatewayUnknown {
+			if c.Online() {
+				return true, false
+			}
+			offline = true
+		}
+	}
+	return false, offline
 }
 
 // Address returns the address of a page at the gateway. At another daemon, that page gets a link
@@ -50,6 +65,8 @@ func (v *visit) wayBack() *url.URL {
 // loopback address would lead to the wrong daemon.
 func (v *visit) gatewayLink(list api.MachineList, name string) gatewayLink {
 	link := gatewayLink{Name: name}
+	_, link.Offline = contactWith(v.status, name)
+
 	i := slices.IndexFunc(list.Hosts, func(h api.MachineHost) bool { return h.Gateway == name })
 	if i < 0 {
 		return link

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -17,6 +18,10 @@ func (s *Site) groupPage() *page {
 			g, err := v.group()
 			v.title, v.model = "Group "+g.Title(), g
 			return err
+		},
+		variant: func(v *visit) string {
+			g, _ := v.group() // a deleted group has other parts
+			return fmt.Sprint(g.Title(), g.Moved || g.Elsewhere != nil)
 		},
 	}
 }

@@ -9,7 +9,13 @@ import (
 )
 
 // SnapshotAt finds a point of the journal five seconds before every time.
-func (f *fake) SnapshotAt(_ context.Context, _ string, t time.Time) (api.Snapshot, error) {
+func (f *fake) SnapshotAt(_ context.Context, group string, t time.Time) (api.Snapshot, error) {
+	if point, found := f.pointsAt[group]; found {
+		return point, nil
+	} else if f.pointsAt != nil {
+		return api.Snapshot{}, api.ErrNotFound
+	}
+
 	journal := &api.JournalPoint{Time: t.Add(-5 * time.Second), EstimateSeconds: 90}
 	return api.Snapshot{Point: api.Point{End: 7}, Time: t.Add(-time.Hour), Journal: journal}, nil
 }

@@ -31,6 +31,8 @@ func groupLabel(g api.Group) stateLabel {
 		return stateLabel{"busy", text}
 	case g.Health.State == api.HealthStarting:
 		return stateLabel{"busy", "Starting: " + g.Health.Reason}
+	case g.Closed:
+		return stateLabel{"warn", "Failing back: closed at both sites"}
 	case g.Elsewhere != nil && g.Recovery.AtRisk() && g.Recovery.Degraded():
 		return stateLabel{"bad", sentence(g.Elsewhere.Text())}
 	case servedElsewhere(g):

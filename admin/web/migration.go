@@ -64,6 +64,11 @@ func (m migrationView) Ready() bool { return m.Migration != nil && m.Migration.S
 
 func migrationOf(ctx context.Context, v *visit, g groupView) migrationView {
 	out := migrationView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage != nil}
+	cutOver := g.Elsewhere != nil && !g.Elsewhere.FailedOver && !g.Closed
+	if g.Gateway != nil && !cutOver { // a node knows a migration only after its cutover
+		return out
+	}
+
 	m, err := cachedCall(v, "migration "+g.ID, time.Second, func() (api.Migration, error) { return v.site.opt.Source.Migration(ctx, g.ID) })
 	switch {
 	case err == nil:
@@ -82,6 +87,12 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 	m := migrationOf(ctx, v, groupViews(v, g)[0])
 	next := migrationActionsOf(m)
 	next.AtNode = v.atNode()
+	if g.Gateway != nil {
+		list, _ := v.site.opt.Source.MachineList() // without it, the page only names the gateway
+		next.Gateway = v.gatewayLink(list, g.Gateway.Name)
+		next.GroupID = g.ID
+	}
+
 	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
@@ -101,6 +112,9 @@ type migrationActions struct {
 	Advice    string // the steps after a cutover or a failover
 	Released  bool   // the cutover has detached standby disks
 	AtNode    bool
+	Gateway   gatewayLink // at a node: the gateway that has the group
+	GroupID   string
+	Returning bool // a failback has handed it over
 	Outage    bool
 	Operator  bool
 	Problem   *api.Problem
@@ -117,6 +131,8 @@ func migrationActionsOf(m migrationView) migrationActions {
 		Moved:    m.Group.Moved,
 		Operator: m.Operator,
 		Problem:  m.Problem,
+
+		Returning: m.Group.Closed,
 	}
 
 	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage

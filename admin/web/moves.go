@@ -60,12 +60,15 @@ func failbackBanner(run api.FailbackRun) moveBanner {
 	switch health := run.Health(); {
 	case health.State != api.HealthOK:
 		move.Text = upperFirst(health.Reason)
+		if closed := run.ClosedText(); closed != "" {
+			move.Text += "; " + closed
+		}
 		move.Advice = health.Action
 	case len(run.WaitsFor) > 0:
 		move.Text = "The failback waits for its authorization on " + english.WordSeries(run.WaitsFor, "and") + "."
 	}
 
-	if move.Advice != "" {
+	if move.Advice != "" || run.ClosedText() != "" {
 		move.Mark = "warn"
 	}
 	return move

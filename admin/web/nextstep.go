@@ -30,7 +30,7 @@ func nextStepsOf(st api.Status, hasReceivers bool) (_ nextSteps, some bool) {
 	case provider && len(st.Groups) == 0:
 		n.Gateway = st.Addresses.Provider
 		return n, true
-	case provider && len(st.Volumes) == 0 && st.Situation != nil:
+	case provider && len(st.Volumes) == 0 && st.Situation != nil && st.Situation.Stage != api.SiteEmpty:
 		return n, false
 	case len(st.Volumes) == 0:
 		n.Machine = !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Protection != nil })
@@ -70,7 +70,7 @@ func (v *visit) nextSteps() (_ nextStepsCard, some bool) {
 		some = some && card.nextSteps != nextSteps{AtProvider: true}
 	}
 
-	if !v.atNode() || !v.status.Appliance || !steps.Machine {
+	if !v.atNode() || !steps.Machine {
 		return card, some
 	}
 
@@ -81,7 +81,7 @@ func (v *visit) nextSteps() (_ nextStepsCard, some bool) {
 		}
 	}
 
-	if len(card.Sources) == 0 {
+	if len(card.Sources) == 0 && v.status.Appliance {
 		card.Gateway = v.status.Addresses.Provider
 	}
 	return card, some

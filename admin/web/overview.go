@@ -51,7 +51,7 @@ type volumeRow struct {
 // table.
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, listedGroups(v.status)...)
-	parts := []part{{"health", "banners", systemBanners(v.status).withServed(v.servedGroups())}}
+	parts := []part{{"health", "banners", systemBanners(v.status).withServed(v.servedGroups()).withServer(v)}}
 	steps, incomplete := v.nextSteps()
 	isNew := len(v.status.Volumes) == 0
 	if incomplete && isNew {

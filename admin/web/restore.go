@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -36,6 +37,47 @@ type restoreView struct {
 	restoreTarget
 	Gateway    gatewayLink // the gateway that can revert or restore
 	Revertible bool        // at this daemon
+
+	Former *formerGroup // set if only another group has the volume at the chosen time
+}
+
+// formerGroup leads to the restore page of a group from which a volume may have been moved.
+type formerGroup struct{ Title, Address string }
+
+// formerPatience limits the search for a formerGroup, which needs a call for each group.
+const formerPatience = 3 * time.Second
+
+// findFormerGroup returns the other group of the same gateway that has the newest point with the
+// volume at the chosen time, or nil.
+func (v *visit) findFormerGroup(ctx context.Context, t restoreTarget) (former *formerGroup) {
+	asked, err := parseTime(v.query("time"), v.status.ClusterTime())
+	isMissing := t.Point == nil || t.Lacks()
+	if err != nil || !isMissing || t.Machine != nil || v.query("volume") == "" {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, formerPatience)
+	defer cancel()
+
+	var newest time.Time
+	for _, g := range v.status.Groups {
+		sameGateway := g.Gateway == nil || (t.Group.Gateway != nil && g.Gateway.Name == t.Group.Gateway.Name)
+		if g.ID == t.Group.ID || !sameGateway || ctx.Err() != nil {
+			continue
+		}
+
+		point, _ := v.site.opt.Source.SnapshotAt(ctx, g.ID, asked) // without a point, it has no volumes
+		for _, x := range point.Volumes {
+			if x.Name == t.Volume && point.Time.After(newest) {
+				query := pointQuery("", asked)
+				query.Set("volume", t.Volume)
+				former = &formerGroup{g.Title(), "/groups/" + g.ID + "/restore?" + query.Encode()}
+				newest = point.Time
+			}
+		}
+	}
+
+	return former
 }
 
 // toMachineRestore leads from the restore page of a machine's group to that of the machine.
@@ -57,6 +99,10 @@ func openRestore(ctx context.Context, v *visit) error {
 	}
 
 	view := restoreView{restoreTarget: target}
+	if !v.streams() {
+		view.Former = v.findFormerGroup(ctx, target)
+	}
+
 	g := target.Group
 	view.Revertible = v.canRevert(g)
 

@@ -23,6 +23,8 @@ type servedGroup struct {
 	Failback api.FailbackScope
 	Running  bool // that failback is in progress
 
+	HomeOnline, HomeOffline bool // neither if that is not known
+
 	Related []api.Alert // the problems that its banner accounts for
 
 	titles  []string // of the groups that it stands for
@@ -45,6 +47,9 @@ func (g servedGroup) Heading() string {
 	}
 	return groupsSubject(g.titles, singular, plural) + " " + state + "."
 }
+
+// Home returns the name of the home gateway.
+func (g servedGroup) Home() string { return g.home }
 
 // hasUnservedVolumes reports, at a node, whether a gateway still has a group with volumes, or has
 // cut one over that no other gateway serves.
@@ -81,6 +86,7 @@ func (v *visit) servedGroups() (out []servedGroup) {
 			machine:  m.Name,
 		}
 
+		served.HomeOnline, served.HomeOffline = contactWith(v.status, served.home)
 		if runs := activityOf(v.status, g.ID).Failbacks; len(runs) > 0 {
 			served.Failback = runs[0].FailbackScope
 			served.Running = true

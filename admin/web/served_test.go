@@ -24,7 +24,7 @@ func TestServedGroupAtANode(t *testing.T) {
 	}
 
 	site := newSite(t, f)
-	expectPage(t, site, "/", "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
+	expectPage(t, site, "/", "Group home/main is failed over", "gw2 serves volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
 
 	for _, path := range []string{"/", "/groups", "/groups/g0", "/volumes", "/volumes/v0", "/migrations", "/groups/g0/migration",
 		"/groups/g0/settings", "/groups/g0/points/9990"} {

@@ -54,7 +54,7 @@ func TestPages(t *testing.T) {
 		path string
 		want []string
 	}{
-		{"/", []string{"Every group is ready for a failover", "Nobody is notified", "gateway-1/main", "Hosts changed 2.0 KiB, and Weir sent 800 B: 60 % less.", "91 % used", "16.0\u00a0:\u00a01", "second"}},
+		{"/", []string{"Every group has recovery points and standby disks", "Nobody is notified", "gateway-1/main", "Hosts changed 2.0 KiB, and Weir sent 800 B: 60 % less.", "91 % used", "16.0\u00a0:\u00a01", "second"}},
 		{"/volumes", []string{`href="/volumes/vm2"`, `data-call="POST /api/v1/volumes"`}},
 		{"/volumes/vm1", []string{"10.0.0.7:5", `x="0" y="4"`, "SmallData"}},
 		{"/volumes/v1", []string{"vm1"}},

@@ -39,6 +39,11 @@ func (s *Site) volumePage() *page {
 		open:    openVolume,
 		parts:   volumeParts,
 		samples: volumeSamples,
+		variant: func(v *visit) string {
+			x, _ := findVolume(v.status, v.http.PathValue("volume")) // a deleted volume has other parts
+			g := groupOfVolume(v, x)
+			return fmt.Sprint(g.ID, g.Elsewhere != nil, len(x.Disconnected) > 0)
+		},
 	}
 }
 

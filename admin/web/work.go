@@ -46,7 +46,7 @@ func (v *visit) finish(out *stream, model any, err error) {
 		_ = out.send("problem", api.ProblemOf(err))
 		return
 	}
-	html, err := execute(v.page.tmpl, "content", layoutData{Status: v.status, Viewer: v.viewer, Model: model})
+	html, err := execute(v.page.tmpl, "content", layoutData{Status: v.status, Viewer: v.viewer, Model: model, Scope: v.scope()})
 	if err != nil {
 		v.site.opt.Fail(v.http, err)
 		_ = out.send("problem", api.ProblemOf(err))
