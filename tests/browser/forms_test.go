@@ -6,7 +6,6 @@ import (
 )
 
 // The forms say what their calls have done, ask before they destroy data, and cover the daily work.
-// The live pages equal reloaded ones.
 //
 //weir:extra
 func TestForms(t *testing.T) {

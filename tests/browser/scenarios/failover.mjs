@@ -19,9 +19,10 @@ await scenario(async () => {
     if (n !== 1) throw new Error(`${n} banners about ${text}`);
   };
 
-  await step("every group is ready", page, async () => {
+  await step("every group is replicated, but no gateway could serve it", page, async () => {
     await firstLogin(page);
-    await banner("Every group is ready for a failover");
+    await banner("Every group has recovery points and standby disks", "Every group");
+    await sees(page, "#health .warn", "No gateway at this site could serve");
     await sees(page, "#fleet tbody tr", /gw\/shop.*in sync.*nothing.*ready/);
   });
 

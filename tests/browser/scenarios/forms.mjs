@@ -1,6 +1,6 @@
 // What the forms say about their calls, what they ask first, and the daily work that they cover.
 import { createServer } from "node:http";
-import { scenario, open, step, sees, accessible, firstLogin, password, run, facts } from "./lib.mjs";
+import { scenario, open, step, sees, accessible, firstLogin, password, setHidden, run, facts } from "./lib.mjs";
 
 async function io(volume, command) {
   const { code, out } = await run("qemu-io", "-f", "raw", "-c", command, `nbd://${facts.nbd}/${volume}`).done;
@@ -17,10 +17,6 @@ await scenario(async () => {
     if (!answer.ok) throw new Error(await answer.text());
     return answer.status === 204 ? null : answer.json();
   }, [method, path, body]);
-  const setHidden = (hidden) => page.evaluate((hidden) => {
-    Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
-    document.dispatchEvent(new Event("visibilitychange"));
-  }, hidden);
 
   await step("the first volume gets its standby disk by a path", page, async () => {
     await firstLogin(page);
@@ -113,7 +109,7 @@ await scenario(async () => {
 
     for (const path of ["/volumes", "/volumes/v", "/groups", "/groups/v", "/groups/v/points/three", "/groups/v/restore?point=three", "/groups/v/migration", "/clones/c", "/cluster", "/settings", "/password"]) {
       await page.goto(path);
-      await setHidden(true); // no update replaces a form
+      await setHidden(page, true); // no update replaces a form
       for (const form of await page.locator("form[data-call]").all()) await tryForm(form, () => sent);
     }
     await page.unroute("**/api/v1/**");
@@ -165,9 +161,9 @@ await scenario(async () => {
   await step("a tab that was hidden equals a reloaded one", page, async () => {
     await page.goto("/groups/v/points/three");
     await sees(page, "#open", "Existing clones");
-    await setHidden(true);
+    await setHidden(page, true);
     await api("DELETE", "/clones/c?force=true");
-    await setHidden(false);
+    await setHidden(page, false);
     await page.locator("#open:empty").waitFor({ state: "attached" });
   });
 

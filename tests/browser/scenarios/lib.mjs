@@ -204,3 +204,58 @@ export function run(program, ...args) {
   const done = new Promise((resolve) => child.on("close", (code) => { children.delete(child); resolve({ code, out }); }));
   return { child, done };
 }
+
+// setHidden hides or shows the tab of a page, which a browser without a screen never does by itself.
+export const setHidden = (page, hidden) => page.evaluate((hidden) => {
+  Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
+  document.dispatchEvent(new Event("visibilitychange"));
+}, hidden);
+
+// differenceToReload returns the first place at which a page differs from the same page loaded again, or "". It leaves out what only
+// scripts add, and the choices in a form, which stay while it is filled in. Figures count as equal, because rates and ages keep changing.
+const differenceToReload = (page) => page.evaluate(async () => {
+  const wordsOf = (root) => {
+    const main = root.getElementById("main").cloneNode(true);
+    for (const added of main.querySelectorAll(".outcome, .uplot, option, .choices")) added.remove();
+    const forms = [...main.querySelectorAll("[data-call], a[href]")].map((e) => e.dataset.call ?? e.getAttribute("href"));
+    return [main.textContent, ...forms].join(" ").replaceAll(/\b\d[\d.,]*(\s?([KMG]i)?B|m?s)?/g, "0").replaceAll(/\s+/g, " ");
+  };
+  const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
+  const reloaded = wordsOf(new DOMParser().parseFromString(await answer.text(), "text/html")), live = wordsOf(document);
+  if (live === reloaded) return "";
+  let same = 0;
+  while (live[same] === reloaded[same]) same++;
+  const around = (text) => text.slice(Math.max(same - 60, 0), same + 200);
+  return `shows “${around(live)}”, but after a reload “${around(reloaded)}”`;
+});
+
+// equalsReload waits until a live page has the same content as a reloaded one.
+export async function equalsReload(page) {
+  const deadline = Date.now() + patience / 4;
+  for (let difference; (difference = await differenceToReload(page));) {
+    if (Date.now() > deadline) throw new Error(`${page.url()} ${difference}`);
+    await page.waitForTimeout(300);
+  }
+}
+
+// watch opens pages in hidden tabs beside a page. It returns a function that shows each in turn, and compares it with a reloaded one.
+export async function watch(beside, paths) {
+  const tabs = [];
+  for (const path of paths) {
+    const tab = await beside.context().newPage();
+    tab.on("pageerror", (e) => beside.complaints.push(e.message));
+    await tab.goto(path);
+    await setHidden(tab, true);
+    tabs.push(tab);
+  }
+
+  const compare = async (tab) => {
+    await setHidden(tab, false);
+    await equalsReload(tab);
+    await setHidden(tab, true);
+  };
+  const together = 3; // each visible tab keeps one of the browser's six connections to a server
+  return async () => {
+    for (let i = 0; i < tabs.length; i += together) await Promise.all(tabs.slice(i, i + together).map(compare));
+  };
+}
