@@ -46,9 +46,8 @@ func (p *Pool) NewWindow(received func() int64) *Window {
 // holds the request's content. Calls of Acquire must not overlap.
 func (w *Window) Acquire(ctx context.Context, n int64) (release func(), _ error) {
 	for ctx.Err() == nil {
-		if w.tryAcquire(n) {
-			began := time.Now()
-			return func() { w.release(n, began) }, nil
+		if release, ok := w.TryAcquire(n); ok {
+			return release, nil
 		}
 
 		select {
@@ -59,19 +58,21 @@ func (w *Window) Acquire(ctx context.Context, n int64) (release func(), _ error)
 	return nil, ctx.Err()
 }
 
-func (w *Window) tryAcquire(n int64) bool {
+// TryAcquire is like Acquire, but does not wait. It always admits the only request in flight.
+func (w *Window) TryAcquire(n int64) (release func(), ok bool) {
 	p := w.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	fits := w.held+n <= w.limitLocked(n) && p.evictLocked(n)
 	if !fits && w.held > 0 {
-		return false
+		return nil, false
 	}
 
 	w.held += n
 	p.mu.used += n
-	return true
+	began := time.Now()
+	return func() { w.release(n, began) }, true
 }
 
 func (w *Window) release(n int64, began time.Time) {

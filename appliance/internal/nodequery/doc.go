@@ -4,7 +4,7 @@
 //
 // A Query is a function with a name. A process that has a node calls the function itself. A gateway
 // sends the name and the input to a node, whose Server calls the same function. The answer comes
-// back as one compressed stream in numbered parts, several of which are requested at a time.
+// back as one compressed stream in numbered parts, which are requested within a readahead.Window.
 //
 // Every request repeats the whole query, so a stream continues at another node, or after a restart,
 // by computing the answer again. The checksum of the stream detects an answer that has come out

@@ -3,6 +3,7 @@ package nodequery
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -98,8 +100,10 @@ func (n *testNode) queries() int {
 // testLine carries the calls of a gateway to a node.
 type testLine struct {
 	caller string
+	pool   *readahead.Pool
 	node   atomic.Pointer[testNode]
 	bytes  atomic.Int64
+	ahead  atomic.Uint64 // the most parts that were requested and not yet read
 
 	perPart time.Duration // the time that a part occupies the line
 	mu      sync.Mutex
@@ -107,8 +111,12 @@ type testLine struct {
 	queued  time.Duration // the longest wait of a reply
 }
 
+func newPool(bytes int64) *readahead.Pool {
+	return readahead.NewPool(bytes, func() time.Duration { return roundTrip })
+}
+
 func lineTo(n *testNode, caller string) *testLine {
-	l := &testLine{caller: caller}
+	l := &testLine{caller: caller, pool: newPool(testMemoryBytes)}
 	l.node.Store(n)
 	return l
 }
@@ -122,6 +130,7 @@ func (l *testLine) ReadAnswer(ctx context.Context, r *rpc.AnswerRequest, _ ...gr
 	wait := max(time.Until(l.free), 0) + l.perPart*time.Duration(len(reply.GetData()))/partBytes
 	l.free = time.Now().Add(wait)
 	l.queued = max(l.queued, wait)
+	l.ahead.Store(max(l.ahead.Load(), r.GetPart()-r.GetReceived()+1))
 	l.mu.Unlock()
 
 	time.Sleep(wait + roundTrip/2)
@@ -129,7 +138,7 @@ func (l *testLine) ReadAnswer(ctx context.Context, r *rpc.AnswerRequest, _ ...gr
 }
 
 func (l *testLine) open(ctx context.Context, size int64, report func(api.Progress)) (io.ReadCloser, error) {
-	_, content, err := l.node.Load().query.open(ctx, l, size, report, testPoints)
+	_, content, err := l.node.Load().query.open(ctx, l, l.pool, size, report, testPoints)
 	return content, err
 }
 
@@ -142,11 +151,14 @@ func (l *testLine) mustOpen(t *testing.T, size int64) io.ReadCloser {
 	return content
 }
 
+// wantNoise compares digests, because the node would count a copy of the content as its own memory.
 func wantNoise(t *testing.T, content io.Reader, size int64) {
 	t.Helper()
-	got, err := io.ReadAll(content)
-	if want, _ := io.ReadAll(noise(0, size)); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("got %d bytes and %v, want the %d that were sent", len(got), err, size)
+	got, want := sha256.New(), sha256.New()
+	n, err := io.Copy(got, content)
+	_, _ = io.Copy(want, noise(0, size)) // never fails
+	if err != nil || !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
+		t.Errorf("got %d bytes and %v, want the %d that were sent", n, err, size)
 	}
 }
 
@@ -178,11 +190,34 @@ func TestAnswersTakeFewRoundTrips(t *testing.T) {
 			if n := line.bytes.Load(); n > x.size+x.size/100+200 {
 				t.Errorf("%d bytes took %d on the line", x.size, n)
 			}
-			if line.queued > 4*queueingMax || node.queries() != 0 {
+			if line.queued > 5*time.Second || node.queries() != 0 {
 				t.Errorf("%d bytes: a reply was queued for %v, and %d queries remain", x.size, line.queued, node.queries())
 			}
 		})
 	}
+}
+
+func TestPartsStayWithinThePool(t *testing.T) {
+	const size, poolParts = 8 << 20, 16
+	synctest.Test(t, func(t *testing.T) {
+		line := lineTo(newTestNode(t, 0), "gw")
+		line.pool = newPool(poolParts * partBytes)
+
+		// The later answers would get no memory if the abandoned ones had kept theirs.
+		for range 3 {
+			line.ahead.Store(0)
+			content := line.mustOpen(t, size)
+			if _, err := io.CopyN(io.Discard, content, size/2); err != nil {
+				t.Fatal(err)
+			}
+			content.Close()
+
+			if ahead := line.ahead.Load(); ahead > poolParts || ahead < poolParts/2 {
+				t.Errorf("%d parts were in flight, in a pool for %d", ahead, poolParts)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
 }
 
 func TestAnswerContinuesAfterInterruptions(t *testing.T) {
@@ -264,14 +299,14 @@ func TestOneGatewayCannotExhaustTheNode(t *testing.T) {
 		}
 
 		for stream := range byte(10) {
-			if reply, err := ask(stream, windowMax-1); err != nil || reply.GetPending() != (stream >= queriesMin/2) {
+			if reply, err := ask(stream, partsHeldMax-1); err != nil || reply.GetPending() != (stream >= queriesMin/2) {
 				t.Errorf("query %d: pending is %v, %v", stream, reply.GetPending(), err)
 			}
 		}
-		if _, err := ask(0, windowMax); !errors.Is(err, rpc.ErrBadRequest) {
+		if _, err := ask(0, partsHeldMax); !errors.Is(err, rpc.ErrBadRequest) {
 			t.Errorf("a part beyond the window: %v", err)
 		}
-		if n := node.written.Load(); n > queriesMin/2*(windowMax+2*partsAhead)*partBytes {
+		if n := node.written.Load(); n > queriesMin/2*(partsHeldMax+2*partsAhead)*partBytes {
 			t.Errorf("the node holds %d bytes for the gateway", n)
 		}
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -54,7 +55,7 @@ func (q Query[In, Out]) Ask(ctx context.Context, c *cluster.Client, in In, repor
 		return out, err
 	}
 
-	out, rest, err := q.open(ctx, rpc.NewQueriesClient(c.Conn), in, report, points)
+	out, rest, err := q.open(ctx, rpc.NewQueriesClient(c.Conn), c.Line.Reads, in, report, points)
 	if err != nil {
 		return out, err
 	}
@@ -67,17 +68,18 @@ func (q Query[In, Out]) Ask(ctx context.Context, c *cluster.Client, in In, repor
 // Open sends the query to a node, and returns the result and the content. The content is verified
 // only when Read returns io.EOF. The caller must close it.
 func (q Query[In, Out]) Open(ctx context.Context, c *cluster.Client, in In, point *rpc.Point) (Out, io.ReadCloser, error) {
-	return q.open(ctx, rpc.NewQueriesClient(c.Conn), in, func(api.Progress) {}, []*rpc.Point{point})
+	return q.open(ctx, rpc.NewQueriesClient(c.Conn), c.Line.Reads, in, func(api.Progress) {}, []*rpc.Point{point})
 }
 
-func (q Query[In, Out]) open(ctx context.Context, calls rpc.QueriesClient, in In, report func(api.Progress),
-	points []*rpc.Point) (out Out, _ io.ReadCloser, _ error) {
+func (q Query[In, Out]) open(ctx context.Context, calls rpc.QueriesClient, pool *readahead.Pool, in In,
+	report func(api.Progress), points []*rpc.Point) (out Out, _ io.ReadCloser, _ error) {
 	input, err := json.Marshal(in)
 	if err != nil {
 		return out, nil, err
 	}
 
-	answer, err := openAnswer(ctx, calls, &rpc.AnswerRequest{Query: q.Name, Input: input, Points: points}, report)
+	request := &rpc.AnswerRequest{Query: q.Name, Input: input, Points: points}
+	answer, err := openAnswer(ctx, calls, pool, request, report)
 	if err != nil {
 		return out, nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -19,22 +20,19 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/readahead"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/stall"
 )
 
 const (
 	partBytes = 128 << 10 // of the compressed stream
 
-	// The window is the number of parts that are requested at a time. The largest fills a line of
-	// 1 Gbit/s and 100 ms.
-	windowMin = 2
-	windowMax = 96
+	// partsHeldMax is how many parts a node holds for one answer. They fill a line of 1 Gbit/s and
+	// 100 ms.
+	partsHeldMax = 96
 
-	// A part that takes queueingMax longer than the quickest one is waiting behind the others, so more
-	// of them would only delay the other calls on the connection.
-	queueingMax = time.Second
-
-	// partTimeout leaves time to replace a connection that is stuck.
+	// partTimeout is how long no part may arrive. It leaves time to replace a connection that is stuck.
 	partTimeout = rpc.SilenceMax + 15*time.Second
 
 	compressionWindowBytes = 2 << 20
@@ -47,12 +45,13 @@ type answerReader struct {
 	decoder *zstd.Decoder
 }
 
-func openAnswer(ctx context.Context, calls rpc.QueriesClient, query *rpc.AnswerRequest,
+func openAnswer(ctx context.Context, calls rpc.QueriesClient, pool *readahead.Pool, query *rpc.AnswerRequest,
 	report func(api.Progress)) (*answerReader, error) {
 	id := ident.NewUUID()
 	query.Stream = id[:]
 
-	parts := &partReader{calls: calls, query: query, report: report, window: 1, quickest: partTimeout}
+	parts := &partReader{calls: calls, query: query, report: report}
+	parts.window = pool.NewWindow(func() int64 { return parts.readBytes })
 	parts.ctx, parts.cancel = context.WithCancel(ctx)
 
 	decoder, err := zstd.NewReader(parts, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(compressionWindowBytes))
@@ -97,11 +96,12 @@ type partReader struct {
 	query  *rpc.AnswerRequest
 	report func(api.Progress)
 
-	received uint64 // number of parts
-	window   int
-	quickest time.Duration
-	pending  []*fetch // of the parts after the received ones, in order
-	fetching sync.WaitGroup
+	window    *readahead.Window
+	received  uint64   // number of parts
+	readBytes int64    // of these parts
+	pending   []*fetch // of the parts after the received ones, in order
+	fetching  sync.WaitGroup
+	arrived   atomic.Uint64 // number of parts, in any order
 
 	left []byte // the unread bytes of the latest part
 	err  error  // follows left
@@ -109,10 +109,10 @@ type partReader struct {
 
 // fetch is the request for one part.
 type fetch struct {
-	reply *rpc.AnswerReply
-	err   error
-	took  time.Duration
-	done  chan struct{}
+	release func() // frees the part's place in the window
+	reply   *rpc.AnswerReply
+	err     error
+	done    chan struct{}
 }
 
 func (r *partReader) Read(p []byte) (int, error) {
@@ -130,9 +130,7 @@ func (r *partReader) Read(p []byte) (int, error) {
 
 // nextPart sets r.left, and returns io.EOF or the query's error if the part is the last one.
 func (r *partReader) nextPart() error {
-	for len(r.pending) < r.window {
-		r.request(r.received + uint64(len(r.pending)))
-	}
+	r.fillWindow()
 
 	next := r.pending[0]
 	<-next.done
@@ -143,14 +141,8 @@ func (r *partReader) nextPart() error {
 	r.pending = r.pending[1:]
 	r.received++
 	r.left = next.reply.GetData()
-
-	// The window doubles in each round trip until the line is full.
-	r.quickest = min(r.quickest, next.took)
-	if next.took < r.quickest+queueingMax {
-		r.window = min(r.window+1, windowMax)
-	} else {
-		r.window = max(r.window-1, windowMin)
-	}
+	r.readBytes += int64(len(r.left))
+	next.release()
 
 	switch {
 	case !next.reply.GetLast():
@@ -166,19 +158,34 @@ func (r *partReader) nextPart() error {
 	return problem
 }
 
-func (r *partReader) request(part uint64) {
+// fillWindow requests the parts that the window admits, so that at least one is pending. The first
+// part is requested alone, because most answers have no other.
+func (r *partReader) fillWindow() {
+	most := partsHeldMax
+	if r.received == 0 {
+		most = 1
+	}
+
+	for len(r.pending) < most {
+		release, ok := r.window.TryAcquire(partBytes)
+		if !ok {
+			return
+		}
+		r.requestNext(release)
+	}
+}
+
+func (r *partReader) requestNext(release func()) {
 	request := proto.CloneOf(r.query)
-	request.Part = part
+	request.Part = r.received + uint64(len(r.pending))
 	request.Received = r.received
 
-	f := &fetch{done: make(chan struct{})}
+	f := &fetch{release: release, done: make(chan struct{})}
 	r.pending = append(r.pending, f)
 
 	r.fetching.Go(func() {
 		defer close(f.done)
-		began := time.Now()
 		f.reply, f.err = r.await(request)
-		f.took = time.Since(began)
 	})
 }
 
@@ -193,10 +200,7 @@ func (r *partReader) await(request *rpc.AnswerRequest) (*rpc.AnswerReply, error)
 	}
 
 	for {
-		ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
-		reply, err := r.calls.ReadAnswer(ctx, request, expected)
-		cancel()
-
+		reply, err := r.call(request, expected)
 		switch {
 		case r.ctx.Err() != nil:
 			return nil, r.ctx.Err()
@@ -214,12 +218,31 @@ func (r *partReader) await(request *rpc.AnswerRequest) (*rpc.AnswerReply, error)
 	}
 }
 
+// call makes one request. That may wait behind the other parts, for the line or for the bandwidth
+// limit, so it times out only if none of them is answered.
+func (r *partReader) call(request *rpc.AnswerRequest, expected rpc.ReplyBytes) (*rpc.AnswerReply, error) {
+	ctx, timer := stall.WithLimit(r.ctx, partTimeout)
+	defer timer.Stop()
+	timer.Watch(r.arrived.Load)
+
+	reply, err := r.calls.ReadAnswer(ctx, request, expected)
+	if err == nil && !reply.GetPending() {
+		r.arrived.Add(1)
+	}
+	return reply, timer.Explain(err)
+}
+
 func (r *partReader) close() {
 	r.cancel()
 	r.fetching.Wait()
 
 	// A node keeps no answer that has only one part.
-	if r.received == 1 && r.err != nil && len(r.pending) == 0 {
+	isGone := r.received == 1 && r.err != nil && len(r.pending) == 0
+	for _, f := range r.pending {
+		f.release()
+	}
+	r.pending = nil
+	if isGone {
 		return
 	}
 

@@ -144,9 +144,9 @@ func (s *Server) check(r *rpc.AnswerRequest) (Handler, error) {
 		return Handler{}, fmt.Errorf("%w: a query may have at most %d bytes", rpc.ErrBadRequest, requestBytesMax)
 	case i < 0:
 		return Handler{}, fmt.Errorf("%w: this node does not know the query %q", rpc.ErrBadRequest, r.GetQuery())
-	case r.GetPart() < r.GetReceived() || r.GetPart()-r.GetReceived() >= windowMax:
+	case r.GetPart() < r.GetReceived() || r.GetPart()-r.GetReceived() >= partsHeldMax:
 		return Handler{}, fmt.Errorf("%w: part %d is not among the %d after the %d received ones",
-			rpc.ErrBadRequest, r.GetPart(), windowMax, r.GetReceived())
+			rpc.ErrBadRequest, r.GetPart(), partsHeldMax, r.GetReceived())
 	case len(r.GetPoints()) == 0:
 		return Handler{}, fmt.Errorf("%w: the query names no point", rpc.ErrBadRequest)
 	}
