@@ -37,14 +37,14 @@ type readDebt struct {
 }
 
 // expectedReply returns the size that a call's reply may have, or 0 if that is unknown. isRead is
-// false unless the call reads the content or the hashes of a recovery point.
+// false unless the call reads the content, the hashes or the files of a recovery point.
 func expectedReply(request any, opts []grpc.CallOption) (bytes int64, isRead bool) {
 	switch r := request.(type) {
 	case *ReadPointRequest:
 		return int64(r.GetLength()), true
 	case *LeavesRequest:
 		return 8 * int64(r.GetCount()), true
-	case *ReadBlocksRequest, *SumBlocksRequest, *CompareBlocksRequest, *ChangedBlocksRequest:
+	case *ReadBlocksRequest, *SumBlocksRequest, *CompareBlocksRequest, *ChangedBlocksRequest, *AnswerRequest:
 		for _, opt := range opts {
 			if size, ok := opt.(ReplyBytes); ok {
 				bytes = size.Max
