@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -107,23 +109,44 @@ func (s *Source) differing(ctx context.Context, blocks []int64, have []leaf.Leaf
 		}
 	}
 
-	for _, request := range c.chunks(compareBlocks) {
-		spans, err := s.spans(ctx, request.blocks, request.have)
-		if err != nil {
-			return nil, nil, err
-		}
+	requests := (len(c.blocks) + compareBlocks - 1) / compareBlocks
+	dataOf, zeroOf := make([][]int64, requests), make([][]int64, requests)
+	comparing, ctx := errgroup.WithContext(ctx)
+	comparing.SetLimit(comparisonsInFlight)
+	for i, request := range c.chunks(compareBlocks) {
+		comparing.Go(func() (err error) {
+			dataOf[i], zeroOf[i], err = s.differingByShortHashes(ctx, request)
+			return err
+		})
+	}
 
-		for i, part := range request.chunks(spanBlocks) {
-			d, z := spans[i].marked(part.blocks)
-			if sumOf(part.have, spans[i].differs) != spans[i].sum { // two short hashes are equal by chance
-				want, err := s.fetchLeaves(ctx, part.blocks, Stored)
-				if err != nil {
-					return nil, nil, err
-				}
-				d, z = part.unlike(want)
+	if err := comparing.Wait(); err != nil {
+		return nil, nil, err
+	}
+	return slices.Concat(dataOf...), slices.Concat(zeroOf...), nil
+}
+
+// comparisonsInFlight is how many requests of one batch share a round trip. The transfer of a batch
+// cannot begin before all of them are answered.
+const comparisonsInFlight = 8
+
+// differingByShortHashes is differing for the candidates of one request.
+func (s *Source) differingByShortHashes(ctx context.Context, c candidates) (data, zero []int64, _ error) {
+	spans, err := s.spans(ctx, c.blocks, c.have)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for i, part := range c.chunks(spanBlocks) {
+		d, z := spans[i].marked(part.blocks)
+		if sumOf(part.have, spans[i].differs) != spans[i].sum { // two short hashes are equal by chance
+			want, err := s.fetchLeaves(ctx, part.blocks, Stored)
+			if err != nil {
+				return nil, nil, err
 			}
-			data, zero = append(data, d...), append(zero, z...)
+			d, z = part.unlike(want)
 		}
+		data, zero = append(data, d...), append(zero, z...)
 	}
 
 	return data, zero, nil
