@@ -243,7 +243,10 @@ func (b *vmFailback) request(c *cobra.Command, d *client.Client) (api.FailbackRu
 }
 
 const (
-	failbackPoll     = 500 * time.Millisecond
+	// Each poll lists all machines, so a large failback is polled less often.
+	failbackPoll           = 100 * time.Millisecond
+	failbackPollPerMachine = 2 * time.Millisecond
+
 	failbackPatience = time.Minute // with a task that fails, or a daemon that does not answer
 )
 
@@ -273,7 +276,7 @@ func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.Failback
 		select {
 		case <-c.Context().Done():
 			return run, c.Context().Err()
-		case <-time.After(failbackPoll):
+		case <-time.After(failbackPoll + time.Duration(len(run.Machines))*failbackPollPerMachine):
 		}
 
 		var next api.FailbackRun
