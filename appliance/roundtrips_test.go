@@ -91,3 +91,60 @@ func TestRevertWaitsOnceForAllDisks(t *testing.T) {
 		return err
 	})
 }
+
+// The volumes of a verification share their round trips, within a group and across groups.
+func TestVerifyRoundTrips(t *testing.T) {
+	const size, callsPerVolume = 12, 4
+	c := testConfig(t)
+	for i := range size {
+		volume := config.Volume{Name: fmt.Sprint("v", i), Size: 1 << 20}
+		if i >= size/2 {
+			volume.Group = fmt.Sprint("g", i)
+			c.Groups = append(c.Groups, config.Group{Name: volume.Group})
+		}
+		c.Volumes = append(c.Volumes, volume)
+	}
+
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	for _, v := range c.Volumes {
+		put(t, s, v.Name, blockOf(1), 0)
+		ending(t, nil)(s.verifier.Wait(t.Context(), v.Name, quiet))
+	}
+
+	wantRoundTrips(t, "verify", size*callsPerVolume/2, func(string) {}, func(ctx context.Context, _ string) error {
+		result, err := s.verifier.Verify(ctx, "", quiet)
+		if !result.Equal || len(result.Volumes) != size {
+			t.Errorf("the result is %+v, want %d equal volumes", result, size)
+		}
+		return err
+	})
+}
+
+// On a long line, these calls are most of the time that a small revert takes. Most commands that name
+// a point begin with a lookup.
+func TestPointRoundTrips(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+
+	change := func(name string) {
+		put(t, s, "v", blockOf(1), 0)
+		ending(t, nil)(s.points.CreateSnapshot(t.Context(), api.DefaultGroup, name))
+		put(t, s, "v", blockOf(2), 0)
+	}
+
+	wantRoundTrips(t, "list", 1, change, func(ctx context.Context, _ string) error {
+		_, err := s.points.Snapshots(ctx, api.DefaultGroup)
+		return err
+	})
+	wantRoundTrips(t, "lookup", 1, change, func(ctx context.Context, name string) error {
+		_, err := s.points.Snapshot(ctx, api.DefaultGroup, name)
+		return err
+	})
+	wantRoundTrips(t, "revert", 16, change, func(ctx context.Context, name string) error {
+		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name, Volume: "v"}, quiet)
+		return err
+	})
+}

@@ -85,6 +85,9 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 		return nil, false, err
 	}
 
+	suspect := s.requestSuspectPoints(ctx, id.UUID[:])
+	defer suspect()
+
 	r, err := cluster.RecoveryPointsBefore(ctx, c.Calls, id, before, limit)
 	if s.proc.HasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return []api.Snapshot{}, false, nil // the first term of the group has not begun yet
@@ -94,9 +97,8 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 	}
 
 	list = make([]api.Snapshot, 0, len(r.Points))
-	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range r.Points {
-		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest, suspect))
+		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest, suspect()))
 	}
 
 	return list, r.More && len(list) > 0, nil
@@ -117,12 +119,15 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 		return api.Snapshot{}, err
 	}
 
+	suspect := s.requestSuspectPoints(ctx, id.UUID[:])
+	defer suspect()
+
 	p, head, err := cluster.FindPointAndHead(ctx, c.Calls, id.UUID[:], point)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
 
-	out := s.describe(name, p, head, s.suspectPoints(ctx, id.UUID[:]))
+	out := s.describe(name, p, head, suspect())
 	for i, v := range p.GetVolumes() {
 		out.Volumes[i].Chunks = describe.Counts(describe.ClassCounts(v))
 	}
@@ -157,6 +162,14 @@ func (s *Catalog) suspectPoints(ctx context.Context, group []byte) []api.Suspect
 		}
 	}
 	return s.cluster.SuspectPoints(ctx, group)
+}
+
+// requestSuspectPoints starts suspectPoints, so that it shares its round trip with the request for the
+// points. The caller must call the result, which waits for the answer.
+func (s *Catalog) requestSuspectPoints(ctx context.Context, group []byte) func() []api.SuspectPoints {
+	answer := sync.OnceValue(func() []api.SuspectPoints { return s.suspectPoints(ctx, group) })
+	go answer()
+	return answer
 }
 
 // TakeSnapshot implements admin.Snapshots.

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/partial"
@@ -67,13 +69,13 @@ func New(c *cluster.Client, groups Groups, alerts Alerts) *Verifier {
 // host writes meanwhile is compared again after the next commit. Without a volume, it leaves out
 // the groups that were cut over or failed over, and continues after a group has failed.
 func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
-	out := api.VerifyResult{Equal: true}
+	work := newScheduler(report)
 	if volume != "" {
 		g, v, err := s.groups.Volume(volume)
-		if err == nil {
-			err = s.verifyGroup(ctx, g, []*intercept.Volume{v}, &out, report)
+		if err != nil {
+			return merge(), err
 		}
-		return out, err
+		return s.verifyGroup(ctx, work, g, []*intercept.Volume{v})
 	}
 
 	if err := s.groups.Up(); err != nil {
@@ -81,39 +83,116 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 	}
 
 	entries := s.groups.All()
-	var errs []error
-	for _, entry := range entries {
-		g, err := entry.Serving()
-		if err == nil && (len(entries) == 1 || g.DescribeRelocation() == nil && len(g.Path.Volumes()) > 0) {
-			err = s.verifyGroup(ctx, g, g.Path.Volumes(), &out, report)
-		}
-		if err == nil {
-			continue
-		}
-		out.Equal, errs = false, append(errs, s.groups.WrapError(entry.Name, err))
-		if ctx.Err() != nil || s.cluster.Outage().Unreached() { // no other group would succeed
-			break
-		}
+	results, errs := make([]api.VerifyResult, len(entries)), make([]error, len(entries))
+	var isHopeless atomic.Bool // one group has failed, and no other one would succeed
+	var verifying errgroup.Group
+	verifying.SetLimit(parallelVolumes)
+
+	for i, entry := range entries {
+		verifying.Go(func() error {
+			if isHopeless.Load() {
+				return nil
+			}
+
+			var err error
+			if results[i], err = s.verifyEntry(ctx, work, entry, len(entries) == 1); err == nil {
+				return nil
+			}
+
+			results[i].Equal = false
+			concernsAll := ctx.Err() != nil || s.cluster.Outage().Unreached()
+			if !concernsAll || !isHopeless.Swap(true) {
+				errs[i] = s.groups.WrapError(entry.Name, err)
+			}
+			return nil
+		})
 	}
 
-	return out, partial.Join(errs...)
+	_ = verifying.Wait() // the errors are in errs
+	return merge(results...), partial.Join(errs...)
 }
 
-// verifyGroup verifies the given volumes of a group and their disks, and adds the results to out.
-func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*intercept.Volume, out *api.VerifyResult, report func(api.Progress)) error {
+// verifyEntry verifies all volumes of a group. It skips a group that has moved or is empty, unless
+// that is the only one.
+func (s *Verifier) verifyEntry(ctx context.Context, work *scheduler, entry *group.Entry,
+	isOnly bool) (api.VerifyResult, error) {
+	g, err := entry.Serving()
+	if err != nil {
+		return merge(), err
+	}
+
+	hasNothing := g.DescribeRelocation() != nil || len(g.Path.Volumes()) == 0
+	if hasNothing && !isOnly {
+		return merge(), nil
+	}
+	return s.verifyGroup(ctx, work, g, g.Path.Volumes())
+}
+
+// merge joins results in their order.
+func merge(results ...api.VerifyResult) api.VerifyResult {
+	all := api.VerifyResult{Equal: true}
+	for _, r := range results {
+		all.Equal = all.Equal && r.Equal
+		all.Machines = append(all.Machines, r.Machines...)
+		all.Volumes = append(all.Volumes, r.Volumes...)
+		all.Disks = append(all.Disks, r.Disks...)
+	}
+	return all
+}
+
+// verifyGroup verifies the given volumes of a group and their disks. After an error, it returns the
+// results so far.
+func (s *Verifier) verifyGroup(ctx context.Context, work *scheduler, g *group.Group,
+	volumes []*intercept.Volume) (api.VerifyResult, error) {
 	if err := s.comparable(ctx, g.Path.ID()); err != nil {
-		return err
+		return merge(), err
 	}
 	if err := g.CheckFirstSync(volumes...); err != nil {
-		return err
+		return merge(), err
 	}
 
-	if p := g.Protector(); p != nil { // first, because this also replaces lost blocks
+	machine, err := verifyMachine(ctx, work, g, volumes) // first, because this also replaces lost blocks
+	if err != nil {
+		return machine, err
+	}
+
+	results := slices.Repeat([]api.VerifyResult{merge()}, len(volumes))
+	verifying, ctx := errgroup.WithContext(ctx)
+	verifying.SetLimit(parallelVolumes)
+	for i, v := range volumes {
+		verifying.Go(func() error {
+			return work.run(ctx, 1, func(report func(api.Progress)) error {
+				return s.verifyCopies(ctx, g, v, &results[i], report)
+			})
+		})
+	}
+
+	err = verifying.Wait()
+	return merge(machine, merge(results...)), err
+}
+
+// verifyMachine compares a protected machine with its copy. That loads the machine's own storage, so
+// nothing else is verified meanwhile.
+func verifyMachine(ctx context.Context, work *scheduler, g *group.Group,
+	volumes []*intercept.Volume) (api.VerifyResult, error) {
+	out, p := merge(), g.Protector()
+	if p == nil {
+		return out, nil
+	}
+
+	err := work.run(ctx, parallelVolumes, func(report func(api.Progress)) error {
 		if m := p.Verify(ctx, volumes, report); m != nil {
-			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Suspect == nil && !m.Damaged // a machine that cannot be read is no difference
+			out.Machines = append(out.Machines, *m)
+			out.Equal = m.Suspect == nil && !m.Damaged // a machine that cannot be read is no difference
 		}
-	}
+		return nil
+	})
+	return out, err
+}
 
+// verifyCopies verifies one volume and its disks, and adds the results to out.
+func (s *Verifier) verifyCopies(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.VerifyResult,
+	report func(api.Progress)) error {
 	x := &verification{
 		path:        g.Path,
 		conn:        s.cluster.Conn,
@@ -122,20 +201,15 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 		holdSealed:  g.HoldSealed,
 	}
 
-	for _, v := range volumes {
-		r, err := x.verifyVolume(ctx, v, report)
-		if err != nil {
-			return err
-		}
-		out.Volumes = append(out.Volumes, r)
-		out.Equal = out.Equal && r.Equal
-		s.alerts.Verified(r)
-		if err := s.verifyDisks(ctx, g, v.ID(), out, report); err != nil {
-			return err
-		}
+	r, err := x.verifyVolume(ctx, v, report)
+	if err != nil {
+		return err
 	}
 
-	return nil
+	out.Volumes = append(out.Volumes, r)
+	out.Equal = out.Equal && r.Equal
+	s.alerts.Verified(r)
+	return s.verifyDisks(ctx, g, v.ID(), out, report)
 }
 
 // comparable returns an error if the provider cannot ingest the group's points, because a

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -83,8 +84,11 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	}
 
 	x.to = to.Point
-	backlog := x.backlog(ctx)
+	var backlog *api.RevertBacklog
+	var asking sync.WaitGroup
+	asking.Go(func() { backlog = x.backlog(ctx) })
 	kept, release, err := x.pin(ctx, to.Point)
+	asking.Wait()
 	if err != nil {
 		return api.Revert{}, err
 	}
@@ -209,7 +213,7 @@ func (x revertRun) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Re
 // readable waits until a replica has ingested a point, which happens some time after the commit.
 func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.RetainedPoint, error) {
 	kept, err := replicate.RetainedPointOf(p)
-	if err != nil || len(kept.Volumes) == 0 {
+	if err != nil || len(kept.Volumes) == 0 || p.GetVerified() {
 		return kept, err
 	}
 
