@@ -106,7 +106,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 				err = publishLinkSpeed(o.out, table)
 			}
 		case "way-back":
-			table, err = inNetwork(ctx, o, job, measureWayBack)
+			table, err = measureWayBack(ctx, o)
 		case "journal":
 			table, err = measureJournal(ctx, o)
 		case "migration":

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -21,38 +24,77 @@ const (
 	spareBytes     = 216 << 20 // of a volume, beside its large file
 )
 
+// wayBackRounds lists the lines of the job. Those of one round are measured at the same time, each in
+// its own network, because they hardly load the processor.
+var wayBackRounds = [][]wanLine{{dslLine, mobileLine}, {vpnLine}, {longLine}, {distantLine}}
+
 // measureWayBack times the operations that bring data from the provider to a gateway.
-func measureWayBack(ctx context.Context, o options, network *harness.Network) (string, error) {
-	o.network = network
+func measureWayBack(ctx context.Context, o options) (string, error) {
+	const job = "way-back"
+	if harness.InHub(secondaryMachine) != nil {
+		return inNetwork(ctx, o, job, measureWayBackOnLine)
+	}
+
+	pattern, err := regexp.Compile(o.cells)
+	if err != nil {
+		return "", err
+	}
+
 	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d way-back`, %s\n\n", o.seconds, machine())
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d %s`, %s\n\n", o.seconds, job, machine())
 	head(&b, "operation", "seconds", "round trips", "on the line, MB", "the rate allows, s", "time ÷ allowed")
+	fmt.Print(b.String())
 
-	for _, line := range []wanLine{dslLine, mobileLine, vpnLine, longLine, distantLine} {
-		if !strings.Contains(line.name, o.cells) {
-			continue
+	for _, lines := range wayBackRounds {
+		rows, errs := make([]string, len(lines)), make([]error, len(lines))
+		var measuring sync.WaitGroup
+		for i, line := range lines {
+			if pattern.MatchString(line.name) {
+				alone := o
+				alone.cells = line.name
+				measuring.Go(func() { rows[i], errs[i] = inNetwork(ctx, alone, job, measureWayBackOnLine) })
+			}
 		}
 
-		err := line.with(ctx, o, cubic, func(open openLine) error {
-			sites, err := newScriptedSites(ctx, o)
-			if err != nil {
-				return err
-			}
-
-			w := &wayBack{scriptedSites: sites, line: line, open: open, table: &b}
-			if line == distantLine {
-				w.measureFiles()
-			} else {
-				w.measureBulk(int64(line.shape.Mbit*1e6/8) * int64(o.seconds))
-			}
-			return errors.Join(w.err, w.close())
-		})
-		if err != nil {
-			return "", fmt.Errorf("%s: %w", line, err)
+		measuring.Wait()
+		if err := errors.Join(errs...); err != nil {
+			return "", err
 		}
+		b.WriteString(strings.Join(rows, ""))
 	}
 
 	return b.String(), nil
+}
+
+// measureWayBackOnLine returns the rows of the line whose name is o.cells.
+func measureWayBackOnLine(ctx context.Context, o options, network *harness.Network) (string, error) {
+	lines := slices.Concat(wayBackRounds...)
+	i := slices.IndexFunc(lines, func(l wanLine) bool { return l.name == o.cells })
+	if i < 0 {
+		return "", fmt.Errorf("no line is called %q", o.cells)
+	}
+
+	o.network = network
+	line := lines[i]
+	var rows strings.Builder
+	err := line.with(ctx, o, cubic, func(open openLine) error {
+		sites, err := newScriptedSites(ctx, o)
+		if err != nil {
+			return err
+		}
+
+		w := &wayBack{scriptedSites: sites, line: line, open: open, table: &rows}
+		if line == distantLine {
+			w.measureFiles()
+		} else {
+			w.measureBulk(int64(line.shape.Mbit*1e6/8) * int64(o.seconds))
+		}
+		return errors.Join(w.err, w.close())
+	})
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", line, err)
+	}
+	return rows.String(), nil
 }
 
 // wayBack measures the rows of one line. The volume v has the snapshot a, which holds the directory

@@ -9,7 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
+
+// networks counts the Networks of this process, so that their namespaces have different names.
+var networks atomic.Int64
 
 // Network simulates several machines on one Ethernet segment. Each machine is a network namespace.
 // One more namespace, the hub, holds the bridge and runs the test. The network is not visible from
@@ -35,7 +39,7 @@ const SpareAddress = subnet + "50"
 
 // NewNetwork makes the namespaces; Close removes them.
 func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
-	n := &Network{prefix: fmt.Sprintf("weir%d", os.Getpid()), names: names}
+	n := &Network{prefix: fmt.Sprintf("weir%d-%d", os.Getpid(), networks.Add(1)), names: names}
 	hub := n.Hub()
 	steps := [][]string{
 		{"ip", "netns", "add", hub}, {"ip", "-n", hub, "link", "set", "lo", "up"},
