@@ -136,7 +136,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.scheduler = points.NewScheduler(s.points, groups)
 	s.policies = points.NewPolicies(p, c, groups)
 	s.inspector = inspect.New(p, c, groups, s.pins)
-	s.queries = nodequery.NewServer(p.Memory.Total, p.Log, append(s.pointReader.Handlers(), s.inspector.Handler())...)
+	queries := append(s.pointReader.Handlers(), s.inspector.Handler(), group.IncompleteHandler())
+	s.queries = nodequery.NewServer(p.Memory.Total, p.Log, queries...)
 	s.clusterNode.Queries = s.queries
 	s.machines = machines.New(p, c, groups)
 	s.standbyDisks = standby.New(p, c, groups)

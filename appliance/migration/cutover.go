@@ -95,7 +95,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 		took, written := time.Since(began), max(c.written(), before)-before // the sum falls if a volume is deleted
 		c.g.Proc.Log.Info("the backlog was sent", "took", took, "written", written)
 		if rounds.done(took, written) {
-			return cmp.Or(c.covers(ctx, disks), c.checkNewestWhole(ctx), c.g.CheckHandover(whole)) // before the applications are stopped
+			return cmp.Or(c.covers(ctx, disks), c.checkWhole(ctx), c.g.CheckHandover(whole)) // before the applications are stopped
 		}
 		c.throttle(true)
 	}
@@ -387,15 +387,16 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 // Verify checks the destination, and then, as close to the fence as possible, that a protected
 // machine has not written since its last round.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
-	var disksErr error
-	var listing sync.WaitGroup
+	var wholeErr, disksErr error
+	var checking sync.WaitGroup
+	checking.Go(func() { wholeErr = c.checkWhole(ctx) })
 	if c.to == nil {
-		listing.Go(func() { disksErr = c.g.CheckDisksWhole(ctx) })
+		checking.Go(func() { disksErr = c.g.CheckDisksWhole(ctx) })
 	}
 
 	err := c.verifyDestination(ctx, point)
-	listing.Wait()
-	if err := cmp.Or(err, disksErr); err != nil || c.g.Protector() == nil {
+	checking.Wait()
+	if err := cmp.Or(err, wholeErr, disksErr); err != nil || c.g.Protector() == nil {
 		return err
 	}
 
@@ -425,10 +426,6 @@ func (c *cutover) verifyDestination(ctx context.Context, point string) error {
 		if want := ledger.States[ident.VolumeID{UUID: u}].Bytes(); string(want[:]) != string(v.GetStateHash()) {
 			return fmt.Errorf("%w: volume %s at point %s: the provider has state %x, the gateway %x", api.ErrDiffers, v.GetName(), point, v.GetStateHash(), want)
 		}
-	}
-
-	if err := c.checkWhole(ctx, p); err != nil {
-		return err
 	}
 
 	c.verified = p

@@ -20,7 +20,7 @@ const incompleteMax = 8
 // only if the machine may have a disk that is not protected.
 func Incomplete(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, kind string, stored []byte) ([]string, error) {
 	def, _ := machinedef.Decode(stored) // a point need not have one
-	if !mayLackDisks(kind, def) || slices.ContainsFunc(p.GetVolumes(), (*rpc.VolumeState).GetPartial) {
+	if !MayLackDisks(kind, def) || slices.ContainsFunc(p.GetVolumes(), (*rpc.VolumeState).GetPartial) {
 		return nil, nil
 	}
 
@@ -46,7 +46,8 @@ func Incomplete(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo,
 	return broken[:min(len(broken), incompleteMax)], err
 }
 
-func mayLackDisks(kind string, def api.MachineDefinition) bool {
+// MayLackDisks reports whether a machine of a kind may have a disk that is not protected.
+func MayLackDisks(kind string, def api.MachineDefinition) bool {
 	if kind != api.SourceVM {
 		return kind != ""
 	}
