@@ -102,7 +102,8 @@ func TestRepliesHideOtherGatewaysGroups(t *testing.T) {
 // handler.
 var needsObject = map[string]bool{"Provider/ReadPoint": true, "Provider/PointExtents": true, "Provider/Leaves": true, "Provider/WaitPoint": true,
 	"Blocks/SumBlocks": true, "Blocks/CompareBlocks": true, "Blocks/ReadBlocks": true, "Blocks/ChangedBlocks": true,
-	"Provider/ExplainPoint": true, "Provider/NamePoint": true, "Points/Together": true, "Points/AddPin": true, "Signatures/SignBlocks": true}
+	"Provider/ExplainPoint": true, "Provider/NamePoint": true, "Points/Together": true, "Points/AddPin": true, "Signatures/SignBlocks": true,
+	"Queries/ReadAnswer": true}
 
 func allowed(s *meta.State, method string, caller meta.Subject, request protoreflect.Message) bool {
 	if strings.HasPrefix(method, "Clones/") { // the gate looks up the clone, and each call is about one
