@@ -11,6 +11,17 @@ import (
 // ErrLink means that a link speed cannot be parsed.
 var ErrLink = errors.New("not a speed")
 
+func parseLinks(names []string) (links []Link, _ error) {
+	for _, name := range names {
+		link, err := ParseLink(name)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrLink, err)
+		}
+		links = append(links, link)
+	}
+	return links, nil
+}
+
 // File simulates the epochs of a trace file over each link.
 func File(path string, links []string, opt Options) ([]Answer, error) {
 	f, err := os.Open(path)
@@ -24,14 +35,19 @@ func File(path string, links []string, opt Options) ([]Answer, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 
-	var out []Answer
-	for _, name := range links {
-		link, err := ParseLink(name)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrLink, err)
-		}
+	speeds, err := parseLinks(links)
+	if err != nil {
+		return nil, err
+	}
 
-		a, err := Simulate(t.Epochs, name, link, opt)
+	// Volumes that no host has written to still need their first copy.
+	if len(t.Epochs) == 0 && t.FirstCopy != nil {
+		t.Epochs = []trace.Epoch{{}}
+	}
+
+	var out []Answer
+	for i, link := range speeds {
+		a, err := Simulate(t.Epochs, links[i], link, opt)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}

@@ -16,8 +16,8 @@ type fileSource struct {
 	size  int64
 }
 
-// openFile opens a raw image or a block device. It opens a block device exclusively, as a mount
-// does (open(2), O_EXCL), and returns ErrBusy if the device is in use.
+// openFile opens a raw image or a block device. It opens a block device that is not shared
+// exclusively, as a mount does (open(2), O_EXCL), and returns ErrBusy if the device is in use.
 func openFile(at section) (Source, error) {
 	path := at.path
 	f, err := openRegular(path)
@@ -26,7 +26,7 @@ func openFile(at section) (Source, error) {
 	}
 
 	st, err := f.Stat()
-	if err == nil && st.Mode().Type() == os.ModeDevice {
+	if err == nil && st.Mode().Type() == os.ModeDevice && !at.shared {
 		_ = f.Close()
 		f, err = os.OpenFile(path, os.O_RDONLY|unix.O_EXCL, 0)
 		if errors.Is(err, unix.EBUSY) {

@@ -59,6 +59,9 @@ func (s section) options(format string) map[string]any {
 	if format == "vpc" { // otherwise QEMU uses the CHS geometry for some creators, which truncates the disk
 		image["force_size_calc"] = "current_size"
 	}
+	if s.shared {
+		image["force-share"] = true
+	}
 	return image
 }
 

@@ -64,6 +64,10 @@ type Options struct {
 	InPlace  bool // refuse a disk that would have to be unpacked
 	Verified bool // the source was accepted before: skip the checksums in an archive, and the proof that a file is a raw disk
 
+	// Sampling accepts a disk that is in use, takes no lock, and skips the checks that read all of
+	// an image's tables. The content may be inconsistent, so it must not be copied.
+	Sampling bool
+
 	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
 	watch  watch // is given the files of the source before they are read
 }
@@ -99,8 +103,12 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := (vfs.OS{}).CheckNoWriter(place); errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%w: %w", ErrBusy, err)
+
+	at.shared = o.Sampling
+	if !at.shared {
+		if err := (vfs.OS{}).CheckNoWriter(place); errors.Is(err, vfs.ErrLocked) {
+			return nil, fmt.Errorf("%w: %w", ErrBusy, err)
+		}
 	}
 
 	found, err := at.format()
@@ -159,8 +167,11 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	for _, file := range info.files(at) {
 		o.watch.add(file)
 	}
-	if err := checkNotTruncated(ctx, at, format, info); err != nil {
-		return nil, err
+
+	if !o.Sampling {
+		if err := checkNotTruncated(ctx, at, format, info); err != nil {
+			return nil, err
+		}
 	}
 	return openImage(ctx, at, format, size)
 }
@@ -213,6 +224,7 @@ type section struct {
 	path     string
 	off, len int64
 	whole    bool
+	shared   bool   // other programs may use the file
 	member   string // the name of the disk in the archive at path, if known
 
 	spool  *spool // if not nil, holds the unpacked content of the archive at path

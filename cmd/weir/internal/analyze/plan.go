@@ -4,13 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // PlanCommand returns weir plan.
@@ -18,26 +23,32 @@ func PlanCommand() *cobra.Command {
 	var file string
 	var links []string
 	var asJSON bool
-	opt := plan.Options{}
+	opt := plan.DiskOptions{}
 	c := &cobra.Command{
-		Use:   "plan --trace FILE --link SPEED,...",
-		Short: "Estimate the replication lag of a recorded workload at several link speeds",
-		Args:  cobra.NoArgs,
-		Long: "Reads a trace from weir trace record, and estimates the lag for each link: the age of an epoch's oldest write when the\n" +
+		Use:   "plan DISK... --link SPEED,... | plan --trace FILE --link SPEED,...",
+		Short: "Estimate the first copy, the space and the lag at several link speeds",
+		Args:  func(_ *cobra.Command, disks []string) error { return checkPlanSubject(disks, file) },
+		Long: "Reads samples of the disks, and estimates the time of their first copy and the space at both sites. It needs no daemon,\n" +
+			"writes nothing, and takes less than a minute. A DISK is a block device, a disk image or an NBD URI, and may be in use.\n" +
+			"The command also counts the writes to block devices. It cannot see their content, so it takes them at their full size.\n\n" +
+			"With --trace, reads a trace from weir trace record, and estimates the lag: the age of an epoch's oldest write when the\n" +
 			"epoch is committed. A lagging gateway merges epochs and this estimate does not, so a link that is too slow looks worse\n" +
 			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged. FIRST COPY is the time to send\n" +
 			"the present content of all volumes while the hosts continue to write.\n\n" +
 			"For recovery plans, see weir recovery --help.",
-		Example: "  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
-		RunE: func(c *cobra.Command, _ []string) error {
-			answers, err := plan.File(file, links, opt)
-			if errors.Is(err, plan.ErrLink) {
-				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+		Example: "  weir plan /dev/vg0/db /srv/export/shop.qcow2 --link 20mbit\n" +
+			"  weir plan /dev/vg0/db --link 20mbit --for 1h   # count the writes of a busy hour\n" +
+			"  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
+		RunE: func(c *cobra.Command, disks []string) error {
+			if len(disks) > 0 {
+				return planDisks(c, disks, links, opt, asJSON)
 			}
+
+			answers, err := plan.File(file, links, opt.Options)
 			if err != nil {
-				return err
+				return planError(err)
 			}
-			return output.Print(c, asJSON, answers, func(p *output.Printer) { showPlan(p, answers, opt) })
+			return output.Print(c, asJSON, answers, func(p *output.Printer) { showPlan(p, answers, opt.Options) })
 		},
 	}
 
@@ -48,8 +59,35 @@ func PlanCommand() *cobra.Command {
 	f.DurationVar(&opt.Objective, "rpo", 0, "recovery point objective (default: none)")
 	f.DurationVar(&opt.RoundTrip, "rtt", 0, "round-trip time of the link")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
-	_ = c.MarkFlagRequired("trace")
+	f.DurationVar(&opt.Watch, "for", 30*time.Second, "how long to count the writes to block devices")
+	f.StringVar(&opt.Format, "format", "", "QEMU's name for the format of the images, such as raw or qcow2 (default: detected)")
+	f.BoolVar(&opt.WithBacking, "with-backing", false, "also read the files that an image refers to, such as a backing file")
 	return c
+}
+
+// checkPlanSubject requires either disks or a trace. A plain word that names no file is a usage
+// error, because it may be meant as the name of a recovery plan.
+func checkPlanSubject(disks []string, trace string) error {
+	if (len(disks) == 0) == (trace == "") {
+		return errors.New("give either disks or --trace")
+	}
+
+	for _, disk := range disks {
+		if _, err := os.Stat(disk); errors.Is(err, os.ErrNotExist) && !strings.Contains(disk, "/") {
+			return fmt.Errorf("there is no file or device %s", shell.Word(disk))
+		}
+	}
+	return nil
+}
+
+func planError(err error) error {
+	switch {
+	case errors.Is(err, plan.ErrLink):
+		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	case errors.Is(err, importer.ErrExternalFiles):
+		return api.Advise(err, "if you trust the image, add --with-backing to read those files too")
+	}
+	return err
 }
 
 // savingText describes the fraction of the bytes that is not sent. It is negative if the packs'
