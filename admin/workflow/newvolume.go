@@ -39,12 +39,10 @@ func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeC
 	}
 
 	in.Group = cmp.Or(in.Group, in.Name)
-	status, err := d.Status(ctx)
-	if err != nil {
+	if in.NewGroup, err = isNewGroup(ctx, d, in.Group); err != nil {
 		return v, err
 	}
 
-	in.NewGroup = !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.Name == in.Group })
 	if in.Adopt == "" { // the gateway then undoes everything if the disk cannot be added
 		in.Standby = &choice
 	}
@@ -52,22 +50,48 @@ func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeC
 		return v, err
 	}
 
+	v, err = DescribeProtected(ctx, d, v.Volume)
+	if err != nil || in.Standby != nil {
+		return v, err
+	}
+
+	disk, err := client.Do(ctx, d, calls.ChooseDisk, calls.ToVolume[api.DiskChoice]{Volume: v.Name, Body: choice})
+	if err != nil {
+		return v, api.Advise(fmt.Errorf("volume %s was created, but it has no standby disk: %w", v.Name, err), "%s",
+			api.Step("to add one, give its path at the node", "weir disk add "+shell.Word(v.Name)+" raw PATH"))
+	}
+	v.StandbyDisk = &disk
+	return v, nil
+}
+
+// ProtectImport makes an import create a standby disk and a group, as CreateProtectedVolume does.
+// The gateway does all of that in the import's job, so it does not depend on the caller.
+func ProtectImport(ctx context.Context, d *client.Client, in *calls.ImportVolumeIn, standby string) error {
+	choice, err := chooseStandby(ctx, d, standby)
+	if err != nil {
+		return err
+	}
+
+	in.Standby = choice.Candidate
+	in.Group = cmp.Or(in.Group, in.Volume)
+	in.NewGroup, err = isNewGroup(ctx, d, in.Group)
+	return err
+}
+
+func isNewGroup(ctx context.Context, d *client.Client, name string) (bool, error) {
+	status, err := d.Status(ctx)
+	return !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.Name == name }), err
+}
+
+// DescribeProtected adds the standby disk, if there is one, and the steps to a new volume. The
+// result has the volume even after an error.
+func DescribeProtected(ctx context.Context, d *client.Client, volume api.Volume) (ProtectedVolume, error) {
+	v := ProtectedVolume{Volume: volume}
 	steps, err := client.Do(ctx, d, calls.GetAttachSteps, api.AttachRequest{Volume: v.Name})
 	if err != nil {
 		return v, err
 	}
-
 	v.Steps = steps.Steps
-
-	if in.Standby == nil {
-		disk, err := client.Do(ctx, d, calls.ChooseDisk, calls.ToVolume[api.DiskChoice]{Volume: v.Name, Body: choice})
-		if err != nil {
-			return v, api.Advise(fmt.Errorf("volume %s was created, but it has no standby disk: %w", v.Name, err), "%s",
-				api.Step("to add one, give its path at the node", "weir disk add "+shell.Word(v.Name)+" raw PATH"))
-		}
-		v.StandbyDisk = &disk
-		return v, nil
-	}
 
 	disks, err := d.Disks(ctx)
 	if i := slices.IndexFunc(disks, func(disk api.Disk) bool { return disk.VolumeID == v.ID }); i >= 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -27,6 +28,7 @@ type importFlags struct {
 	background bool
 	others     bool
 	trim       bool
+	protection protectFlags
 }
 
 func (i *importFlags) flags(c *cobra.Command) {
@@ -35,6 +37,7 @@ func (i *importFlags) flags(c *cobra.Command) {
 	c.Flags().BoolVar(&i.others, "with-backing", false, "also read the files that the image refers to, such as a backing file; use it only for images that you trust")
 	c.Flags().BoolVar(&i.trim, "trim", false, "discard the free space of the file systems in the copy, so that it is not replicated; deleted files cannot be recovered from the copy")
 	c.Flags().BoolVar(&i.background, "background", false, "print the job's ID instead of waiting for it")
+	i.protection.flags(c)
 }
 
 func importCommand(r *cli.Remote) *cobra.Command {
@@ -48,8 +51,8 @@ func importCommand(r *cli.Remote) *cobra.Command {
 			"The volume appears when the copy is complete. Holes and zeroes are not copied. The import runs as a job, and continues\n" +
 			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.\n\n" +
 			"If the gateway's iSCSI target listens on the network, the volume gets a CHAP secret, which the command prints once.\n" +
-			"After --background or an interruption, set a secret with weir volume access set --user.",
-		Example: "  weir volume import shop /srv/export/shop.ova --trim\n" +
+			"After --background or an interruption, set a secret with weir volume access set --user.\n\n" + protectHelp,
+		Example: "  weir volume import shop /srv/export/shop.ova --trim --protect\n" +
 			"  weir volume import shop-data /srv/export/shop.ova/shop-disk2.vmdk   # one of several disks\n" +
 			"  weir volume import web nbd://old.example/web --background",
 		Annotations: cli.Properties{Target: cli.SourceFirst}.Annotations(),
@@ -63,6 +66,10 @@ func importCommand(r *cli.Remote) *cobra.Command {
 
 // run starts the import job and, without --background, waits for it.
 func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) error {
+	if err := i.protection.check(); err != nil {
+		return err
+	}
+
 	if !strings.Contains(source, "://") {
 		var err error
 		if source, err = filepath.Abs(source); err != nil {
@@ -87,44 +94,66 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 		},
 	}
 
-	var j api.Job
-	var secret string
-	var secretErr error
-	err = r.Do(func(d *client.Client) (err error) {
-		if group != "" { // a daemon that predates groups would ignore the parameter
-			if _, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group}); err != nil {
-				return err
-			}
+	if i.protection.on {
+		if err := i.protection.prepareService(c, r, name, strings.HasPrefix(source, "/dev/")); err != nil {
+			return err
 		}
-		if j, err = client.Start(c.Context(), d, calls.ImportVolume, in); err == nil && !i.background {
-			err = i.wait(c, r, d, &j)
-		}
-		if err == nil && !i.background && j.State == api.JobDone {
-			secret, secretErr = replaceSecret(c.Context(), d, name)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if i.background {
-		return r.Print(c, j, func(p *output.Printer) { p.Line("%s", j.ID) })
-	}
-	if j.State != api.JobDone {
-		return exit.JobError(j)
 	}
 
+	return r.Do(func(d *client.Client) error {
+		j, err := i.start(c.Context(), d, in)
+		if err != nil {
+			return err
+		}
+		if i.background {
+			return r.Print(c, j, func(p *output.Printer) { p.Line("%s", j.ID) })
+		}
+
+		if err := i.wait(c, r, d, &j); err != nil {
+			return err
+		}
+		if j.State != api.JobDone {
+			return exit.JobError(j)
+		}
+		return i.showResult(c, r, d, j)
+	})
+}
+
+func (i *importFlags) start(ctx context.Context, d *client.Client, in calls.ImportVolumeIn) (api.Job, error) {
+	var err error
+	switch {
+	case i.protection.on:
+		err = i.protection.addToImport(ctx, d, &in)
+	case in.Group != "": // with --background, nobody would see that the job fails
+		_, err = client.Do(ctx, d, calls.GetGroup, calls.OfGroup{Group: in.Group})
+	}
+	if err != nil {
+		return api.Job{}, err
+	}
+
+	return client.Start(ctx, d, calls.ImportVolume, in)
+}
+
+// showResult prints the volume of a finished job, with a new secret. It does so even after an error,
+// because the secret cannot be read again.
+func (i *importFlags) showResult(c *cobra.Command, r *cli.Remote, d *client.Client, j api.Job) error {
 	var v api.Volume
 	if err := json.Unmarshal(j.Result, &v); err != nil {
 		return fmt.Errorf("job %s: %w", j.ID, err)
 	}
 
+	secret, secretErr := replaceSecret(c.Context(), d, v.Name)
 	v.CHAPSecret = secret
+
+	if i.protection.on {
+		protected, describeErr := workflow.DescribeProtected(c.Context(), d, v)
+		printErr := r.Print(c, protected, func(p *output.Printer) { showProtected(p, protected) })
+		return errors.Join(secretErr, describeErr, printErr)
+	}
+
 	printErr := r.Print(c, v, func(p *output.Printer) {
 		showVolume(p, v)
-		if i.trim {
-			showTrims(p, v.Trims, v.Untrimmed)
-		}
+		showTrims(p, v.Trims, v.Untrimmed)
 	})
 	return errors.Join(secretErr, printErr)
 }

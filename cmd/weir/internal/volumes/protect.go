@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/admin/workflow"
@@ -26,7 +27,7 @@ const protectHelp = "With --protect, the volume also gets a group of its own, a 
 	"host attaches it. To put several volumes of one machine into one group, give each the same --group. If weir setup has left\n" +
 	"the gateway's port closed, the command opens it."
 
-// protectFlags holds the flags of weir volume create --protect.
+// protectFlags holds the flags that go with --protect, for a new or an imported volume.
 type protectFlags struct {
 	on, nbd bool
 	hosts   []string
@@ -46,7 +47,7 @@ func (f *protectFlags) check() error {
 	switch {
 	case refinesProtect && !f.on:
 		return fmt.Errorf("%w: --host, --nbd and --standby need --protect", exit.ErrUsage)
-	case slices.Contains(f.hosts, ""): // probably an unset variable in a script
+	case slices.ContainsFunc(f.hosts, func(host string) bool { return strings.TrimSpace(host) == "" }): // probably an unset variable in a script
 		return fmt.Errorf("%w: the address after --host is empty", exit.ErrUsage)
 	case f.nbd && len(f.hosts) == 0:
 		return api.Advise(fmt.Errorf("%w: NBD has no secrets, so the volume needs the addresses of its hosts", exit.ErrUsage), "give the host's address with --host")
@@ -62,10 +63,7 @@ func (f *protectFlags) protocol() setup.Protocol {
 }
 
 func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate) error {
-	if err := config.CheckVolumeName(in.Name); err != nil { // before the gateway is changed
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	}
-	if err := f.prepareService(c, r, in.Adopt != ""); err != nil {
+	if err := f.prepareService(c, r, in.Name, in.Adopt != ""); err != nil {
 		return err
 	}
 
@@ -84,13 +82,26 @@ func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate)
 	})
 }
 
+// addToImport makes an import protect its volume.
+func (f *protectFlags) addToImport(ctx context.Context, d *client.Client, in *calls.ImportVolumeIn) error {
+	if err := f.checkServed(ctx, d); err != nil {
+		return err
+	}
+	in.CHAP = !f.nbd
+	in.Hosts = strings.Join(f.hosts, " ")
+	return workflow.ProtectImport(ctx, d, in, f.standby)
+}
+
 // prepareService makes the changes that the packaged gateway of this computer needs for the volume,
-// and selects that gateway.
-func (f *protectFlags) prepareService(c *cobra.Command, r *cli.Remote, adopt bool) error {
+// and selects that gateway. usesDisk means that the gateway must open a disk of this computer.
+func (f *protectFlags) prepareService(c *cobra.Command, r *cli.Remote, volume string, usesDisk bool) error {
+	if err := config.CheckVolumeName(volume); err != nil { // before the gateway is changed
+		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
 	if !r.UsesServices() || !service.Manageable() || !slices.ContainsFunc(service.Configured(), service.Role.IsGateway) {
 		return nil
 	}
-	changes, data, err := setup.ForVolume(c.Context(), f.protocol(), adopt)
+	changes, data, err := setup.ForVolume(c.Context(), f.protocol(), usesDisk)
 	if err != nil {
 		return err
 	}
@@ -151,6 +162,7 @@ func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 	for _, note := range v.Notes {
 		p.Row("note", note)
 	}
+	showTrims(p, v.Trims, v.Untrimmed)
 
 	showSecret(p, v.Volume)
 	if v.FirstSync != nil {

@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 	blockSize := 0
 	var image, from string
 	source := &importFlags{}
-	protection := &protectFlags{}
+	protection := &source.protection
 
 	request := func(c *cobra.Command, args []string) (api.VolumeCreate, error) {
 		in, err := volumeCreate(args, image, blockSize)
@@ -80,10 +80,7 @@ func Command() *cobra.Command {
 			switch {
 			case from == "" && source.trim:
 				return api.Advise(fmt.Errorf("%w: --trim is for a copy, made with --from", exit.ErrUsage), "to trim an adopted volume, run fstrim on its host")
-			case protection.on && from != "":
-				return api.Advise(fmt.Errorf("%w: --protect and --from cannot be used together", exit.ErrUsage),
-					"to protect an image or a disk where it is, use --adopt in place of --from; for a copy, leave out --protect, and add a standby disk afterwards")
-			case protection.on:
+			case protection.on && from == "":
 				in, err := request(c, args)
 				if err != nil {
 					return err
@@ -103,7 +100,6 @@ func Command() *cobra.Command {
 	create.Flags().StringVar(&image, "adopt", "", "raw image or block device that becomes the volume")
 	source.flags(create)
 	create.Flags().StringVar(&from, "from", "", "NBD URI, image or block device whose content is copied into the volume")
-	protection.flags(create)
 	create.MarkFlagsMutuallyExclusive("adopt", "from")
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
 
