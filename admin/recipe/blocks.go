@@ -10,7 +10,6 @@ type blocks struct {
 	prepare, secret, attach, format, mount, detach []string
 
 	forgetSecret []string // the commands that undo secret
-	function     []string // the shell function that detach has defined last
 	saveSecret   string   // of a single volume
 	prepared     []Kind   // the kinds whose preparation is in prepare
 }
@@ -45,27 +44,11 @@ func (b *blocks) add(v Volume, kind Kind, several bool) {
 	b.attach = appendVolume(b.attach, label, attach)
 	b.format = appendVolume(b.format, label, last.Format)
 	b.mount = appendVolume(b.mount, label, last.Mount)
-	b.addDetach(label, last.Detach)
+	b.detach = appendVolume(b.detach, label, last.Detach)
 
 	// The secret stays in place if the volume is attached again at another gateway.
 	if Kind(parts[0].ID) == libvirtSecret {
 		b.forgetSecret = append(b.forgetSecret, parts[0].Detach...)
-	}
-}
-
-// addDetach appends the commands that detach a volume. On Linux, they define a shell function and
-// call it in their last line, and the volumes share the definition.
-func (b *blocks) addDetach(label, lines []string) {
-	call := len(lines) - 1
-	switch {
-	case call < 0:
-	case call == 0 || lines[call-1] != "}":
-		b.detach = appendVolume(b.detach, label, lines)
-	case slices.Equal(lines[:call], b.function):
-		b.detach = append(b.detach, lines[call])
-	default:
-		b.function = lines[:call]
-		b.detach = append(b.detach, lines...)
 	}
 }
 
@@ -84,22 +67,34 @@ func (b *blocks) cutPreparation(id Kind, lines []string) []string {
 	return lines[len(preparation):]
 }
 
-// appendVolume appends the lines of a volume to a block. It leaves out the explanations that the
-// block already has.
+// appendVolume appends the lines of a volume to a block. It leaves out the explanations and the
+// shell functions that the block already has.
 func appendVolume(block, label, lines []string) []string {
 	if len(lines) == 0 {
 		return block
 	}
 
-	earlier := block
+	earlier := "\n" + strings.Join(block, "\n") + "\n"
 	block = append(block, label...)
-	for _, line := range lines {
-		neededOnce := strings.HasPrefix(line, "# ") || line == EndFstabLine
-		if !neededOnce || !slices.Contains(earlier, line) {
-			block = append(block, line)
+	for len(lines) > 0 {
+		step := firstStep(lines)
+		lines = lines[len(step):]
+
+		neededOnce := len(step) > 1 || strings.HasPrefix(step[0], "# ") || step[0] == EndFstabLine
+		if !neededOnce || !strings.Contains(earlier, "\n"+strings.Join(step, "\n")+"\n") {
+			block = append(block, step...)
 		}
 	}
 	return block
+}
+
+// firstStep returns the definition of a shell function if lines begin with one, or else the first
+// line.
+func firstStep(lines []string) []string {
+	if end := slices.Index(lines, "}"); end > 0 && strings.HasSuffix(lines[0], "() {") {
+		return lines[:end+1]
+	}
+	return lines[:1]
 }
 
 // of returns the blocks that a task needs for a number of volumes.

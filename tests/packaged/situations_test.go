@@ -108,7 +108,7 @@ func shareStepsBetweenVolumes(a *attachedHost) {
 		a.host.run(forBoth(`grep -x $v /mnt/$v/name; test "$(grep -c " /mnt/$v " /etc/fstab)" = 1`))
 
 		a.host.runPrinted(a.detachCommands(both, usual))
-		a.host.run(forBoth("if grep /mnt/$v /etc/fstab /proc/mounts; then exit 1; fi"))
+		a.host.run(forBoth("if grep ^/.*/mnt/$v /etc/fstab /proc/mounts; then exit 1; fi"))
 		if maps := a.host.number("dmsetup ls --target multipath | grep -c mpath || true"); maps > 1 {
 			a.t.Errorf("%s: the host still has %d multipath maps", p.name, maps)
 		}
@@ -246,7 +246,7 @@ func detachWhileMountedElsewhere(a *attachedHost) {
 		a.host.run(fmt.Sprintf("cmp /etc/fstab /run/fstab; sync /srv/%[1]s/unsynced; umount /srv/%[1]s", p.name))
 
 		a.host.runPrinted(detach)
-		a.host.run(fmt.Sprintf("if grep ' /mnt/%s ' /etc/fstab; then exit 1; fi", p.name))
+		a.host.run(fmt.Sprintf("if grep '^/.* /mnt/%s ' /etc/fstab; then exit 1; fi", p.name))
 	}
 
 	a.gateway.run(a.forEach(`weir snapshot create %[1]s@detached-%[1]s; weir snapshot export %[1]s@detached-%[1]s /root/image

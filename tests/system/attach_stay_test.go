@@ -26,9 +26,9 @@ var stayScript string
 var systemdGuest = guest.Recipe{
 	Kernel:   guest.Default.Kernel,
 	Modules:  []string{"virtio_pci", "virtio_net", "virtio-rng", "nbd"},
-	Programs: []string{"dash", "systemctl", "mount", "umount", "blkid", "mke2fs"},
+	Programs: []string{"dash", "systemctl", "mount", "umount", "blkid", "lsblk", "findmnt", "sfdisk", "mke2fs"},
 	Files:    []string{"/lib/systemd/systemd", "/lib/systemd/system-generators/systemd-fstab-generator"},
-	Packages: []string{"busybox-static", "dash", "systemd", "mount", "util-linux", "e2fsprogs", "libc6"},
+	Packages: []string{"busybox-static", "dash", "systemd", "mount", "util-linux", "fdisk", "e2fsprogs", "libc6"},
 }
 
 // A Linux host that has run the printed steps keeps its file system while its service and the
@@ -103,11 +103,21 @@ func TestLinuxKeepsItsNBDVolume(t *testing.T) {
 
 	h.run(steps.Detach...)
 	h.await("[ ! -e /sys/block/nbd0/pid ]")
-	h.run("[ ! -s /etc/fstab ]", `[ -z "$(ls /etc/weir)" ]`)
+	h.run("[ $(grep -cv '^#' /etc/fstab) = 0 ]", `[ -z "$(ls /etc/weir)" ]`)
 	weir(t, ctx, d, "snapshot", "create", "web-1@detached")
 	weir(t, ctx, d, "restore", "web-1", "--at", "detached", "--yes") // the gateway remembers no host
 
-	h.run(slices.Concat(steps.Lines, steps.Mount)...)
+	// A partition has a stable name too, and keeps its mount point while the volume is detached.
+	const disk = "/run/weir-attach/web-1/disk"
+	existing := wholeRecipe(t, d, "web-1", "Linux over NBD")
+	h.run(steps.Lines...)
+	h.run(": >/etc/fstab", "echo ,,L | sfdisk -q --wipe always "+disk, "mke2fs -qFt ext4 "+disk+"-part1")
+	h.run(existing.Mount...)
+	h.run("umount /mnt/web-1", `sed -i '\|^`+disk+`-part1 |s|/mnt/web-1|/srv/web|' /etc/fstab`)
+	h.run(slices.Concat(existing.Mount, existing.Detach)...)
+	h.await("[ ! -e /sys/block/nbd0/pid ]")
+
+	h.run(slices.Concat(steps.Lines, existing.Mount, []string{"grep 'nbd0p1 /srv/web ' /proc/mounts"})...)
 	must(d.Kill())
 	h.run("dd if=/dev/nbd0 of=/dev/null bs=4k skip=9000 count=1 >/dev/null 2>&1 &") // waits for the gateway
 	h.run(strings.Replace(strings.Join(steps.Detach, "\n"), "# weir", "weir", 1))   // as its comment says for a lost gateway

@@ -3,10 +3,8 @@ package hostconfig
 import (
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -45,15 +43,12 @@ func (a *attachment) linuxOverNBD(gateway, export string) api.AttachRecipe {
 	}
 
 	// With x-systemd.requires, a restart of the unit would unmount the file system.
-	entry := disk + " " + dir + " auto _netdev,nofail,x-systemd.after=" + unit + ".service 0 0"
-	entryPattern := "^" + strings.ReplaceAll(disk, ".", `\.`) + " "
-	r.Mount = []string{
-		recipe.EndFstabLine,
-		"grep -qs " + shell.Word(entryPattern) + " /etc/fstab || echo " + shell.Word(entry) + " >> /etc/fstab",
-		"systemctl daemon-reload",
-		"mkdir -p " + dir + " && mount " + dir,
+	entry := fstabEntry{dir: dir, options: "_netdev,nofail,x-systemd.after=" + unit + ".service"}
+	if a.isEmpty {
+		r.Mount = entry.mountEmpty(disk, disk)
+	} else {
+		r.Mount = entry.mountExisting(disk, disk+"*")
 	}
-
 	return r
 }
 
@@ -64,18 +59,20 @@ func (a *attachment) detachLinuxNBD(name string) []string {
 	const disable = `systemctl disable --now "$unit"`
 	const removeSettings = `rm "/etc/weir/attach-$1.conf"`
 
+	find := append([]string{variables}, findEntries(`"$unit.service"`)...)
 	if a.outdated {
-		body := []string{variables, force, a.otherMountsNote(), `umount "$dir"`, disable}
-		return callFunction("remove_nbd", body, name)
+		body := slices.Concat(find, []string{force}, a.ifReleased(append(a.unmount(), removeVolumes), []string{disable}))
+		return callDetach("remove_nbd", body, name)
 	}
 
-	detach := []string{disable, `sed -i "\|^$disk |d" /etc/fstab`, "systemctl daemon-reload", removeSettings}
+	detach := slices.Concat([]string{disable}, a.disableEntries(), []string{removeSettings})
 	if a.isPoint {
 		detach = []string{`systemctl stop "$unit"`, removeSettings}
 	}
 
 	body := slices.Concat(
-		[]string{variables, "# If the gateway is lost, remove the # from the next line.", "# " + force},
-		a.ifReleased(append(a.unmount(), isNotMounted(`"$disk"`)), detach))
-	return callFunction("detach_nbd", body, name)
+		find,
+		[]string{"# If the gateway is lost, remove the # from the next line.", "# " + force},
+		a.ifReleased(append(a.unmount(), isNotMounted(`"$disk"`), removeVolumes), detach))
+	return callDetach("detach_nbd", body, name)
 }

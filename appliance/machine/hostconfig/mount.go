@@ -5,16 +5,15 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // scsiDisk says how a Linux host finds a volume that it has attached over iSCSI.
 type scsiDisk struct {
-	iqn      string
-	find     string // commands that set the shell variable disk
-	idPrefix string // the start of the name in /dev/disk/by-id that has the volume's identity
-	isPath   bool   // the disk is a SCSI device, which multipathd may have taken
+	iqn       string
+	find      string // commands that set the shell variable disk
+	idPattern string // matches the names in /dev/disk/by-id that have the volume's identity
+	isPath    bool   // the disk is a SCSI device, which multipathd may have taken
 }
 
 // addFileSystem adds the commands for a file system on Linux.
@@ -29,13 +28,15 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 		return
 	}
 
+	entry := fstabEntry{
+		dir:     "/mnt/" + a.export,
+		options: "_netdev,nofail,x-systemd.device-timeout=0,x-systemd.after=" + loginUnitOf(d.iqn),
+	}
+
 	// The file system's UUID would also match every point and clone of the volume.
-	entry := "/mnt/" + a.export + " auto _netdev,nofail,x-systemd.device-timeout=0," +
-		"x-systemd.after=" + loginUnitOf(d.iqn) + " 0 0"
 	r.Mount = []string{
 		d.find,
-		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPrefix+"*") +
-			` -samefile "$disk" | head -n 1)`,
+		"udevadm settle; id=$(find -L /dev/disk/by-id -name " + shell.Word(d.idPattern) + ` -samefile "$disk" | head -n 1)`,
 	}
 
 	// udev marks a path before multipathd has built its map, which then takes over the name.
@@ -43,12 +44,12 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 		r.Mount = append(r.Mount, `if udevadm info "$disk" | grep -q DM_MULTIPATH_DEVICE_PATH=1; then id=; fi`)
 	}
 
-	r.Mount = append(r.Mount,
-		recipe.EndFstabLine,
-		`[ -z "$id" ] || grep -qsF "$id " /etc/fstab || printf '%s %s\n' "$id" `+shell.Word(entry)+" >> /etc/fstab",
-		withSystemd("systemctl daemon-reload"),
-		"mkdir -p "+dir+` && mount "${id:?udev has no name for $disk; `+
-			`if multipathd has taken the disk, use the steps for dm-multipath}"`)
+	const id = `"${id:?udev has no name for $disk; if multipathd has taken the disk, use the steps for dm-multipath}"`
+	if a.isEmpty {
+		r.Mount = append(r.Mount, entry.mountEmpty(`"$id"`, id)...)
+	} else {
+		r.Mount = append(r.Mount, entry.mountExisting(id, "/dev/disk/by-id/"+d.idPattern)...)
+	}
 }
 
 // mountPoint returns the commands that mount a point or a clone until the next boot. findDisk sets
@@ -58,22 +59,25 @@ func (a *attachment) addFileSystem(r *api.AttachRecipe, d scsiDisk) {
 // writable disk. Options such as noload would hide the latest synced files. A read-only export
 // therefore gets a snapshot device, which keeps the replayed blocks in an unlinked sparse file.
 func (a *attachment) mountPoint(findDisk, dir string) []string {
-	if !a.readOnly {
-		return []string{
-			findDisk,
-			"# Absolute paths in links and settings on the clone lead to the live data. Start its services only on another host.",
-			"mkdir -p " + dir + ` && mount "$disk" ` + dir,
-		}
+	find := []string{
+		findDisk,
+		"# Of several file systems, this selects the largest. For another, set disk to its device.",
+		`for device in $(lsblk -nrpbo SIZE,NAME "$disk" | sort -n | cut -d ' ' -f 2); do ` +
+			"if " + isFileSystem + "; then disk=$device; fi; done",
 	}
 
-	return []string{
-		findDisk,
+	if !a.readOnly {
+		return append(find,
+			"# Absolute paths in links and settings on the clone lead to the live data. Start its services only on another host.",
+			"mkdir -p "+dir+` && mount "$disk" `+dir)
+	}
+
+	return append(find,
 		"# The file system must replay its journal. These commands keep those writes in a temporary file on this host.",
 		`file=$(mktemp -p /var/tmp); truncate -s 4G "$file"; loop=$(losetup --find --show "$file"); rm "$file"`,
-		"dmsetup create " + a.overlayName() + ` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; ` +
+		"dmsetup create "+a.overlayName()+` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; `+
 			`losetup --detach "$loop"`,
-		"mkdir -p " + dir + " && mount -o ro /dev/mapper/" + a.overlayName() + " " + dir,
-	}
+		"mkdir -p "+dir+" && mount -o ro /dev/mapper/"+a.overlayName()+" "+dir)
 }
 
 // overlayName returns the name of the snapshot device of mountPoint. It needs no quoting.
@@ -86,9 +90,13 @@ func (a *attachment) removeOverlay() string {
 	return "{ [ ! -e /dev/mapper/" + a.overlayName() + " ] || dmsetup remove --retry " + a.overlayName() + "; }"
 }
 
-// unmount returns commands that succeed if nothing is mounted any more at the directory in the
-// shell variable dir.
+// unmount returns commands that succeed if the disk is not mounted any more where the steps or
+// /etc/fstab have put it. A point is at the directory in the shell variable dir.
 func (a *attachment) unmount() []string {
+	if !a.isPoint {
+		return []string{unmountEntries}
+	}
+
 	commands := []string{`{ ! grep -qF " $dir " /proc/mounts || umount "$dir"; }`}
 	if a.readOnly {
 		commands = append(commands, a.removeOverlay())
@@ -97,7 +105,7 @@ func (a *attachment) unmount() []string {
 }
 
 // isNotMounted returns a command that prints the mount points on some devices and on those that are
-// built on them, and succeeds if there are none. The user may have changed the printed mount point.
+// built on them, and succeeds if there are none.
 func isNotMounted(devices string) string {
 	return "! lsblk -nro MOUNTPOINT " + devices + " 2>/dev/null | grep ."
 }
@@ -106,7 +114,7 @@ func isNotMounted(devices string) string {
 // a mounted disk loses its cached writes, and a host that is half detached does not unmount it
 // safely at a shutdown.
 func (a *attachment) ifReleased(release, detach []string) []string {
-	const refusal = `echo "The disk of $dir is still in use, so it stays attached. ` +
+	const refusal = `echo "The disk of ${1##*/} is still in use, so it stays attached. ` +
 		`Unmount it, and repeat these commands." >&2`
 	return slices.Concat(
 		[]string{a.otherMountsNote()},
@@ -116,10 +124,16 @@ func (a *attachment) ifReleased(release, detach []string) []string {
 		[]string{"else", "  " + refusal, "  false", "fi"})
 }
 
-// callFunction returns commands that define a shell function, and call it in their last line. A
-// recipe for several volumes has equal definitions only once.
-func callFunction(name string, body []string, arguments ...string) []string {
-	return slices.Concat([]string{name + "() {"}, indent(body), []string{"}", name + " " + shell.Join(arguments...)})
+// defineFunction returns the definition of a shell function. A recipe for several volumes has equal
+// definitions only once.
+func defineFunction(name string, body []string) []string {
+	return slices.Concat([]string{name + "() {"}, indent(body), []string{"}"})
+}
+
+// callDetach returns commands that define a shell function, which may use fstabEntries, and call it
+// in their last line.
+func callDetach(name string, body []string, arguments ...string) []string {
+	return slices.Concat(fstabEntries, defineFunction(name, body), []string{name + " " + shell.Join(arguments...)})
 }
 
 func indent(lines []string) []string {
@@ -132,22 +146,7 @@ func indent(lines []string) []string {
 
 func (a *attachment) otherMountsNote() string {
 	if a.outdated {
-		return "# Requests now fail. Stop the programs that use the disk. " +
-			"If it is mounted elsewhere or has active LVM volumes, release those."
+		return "# Requests now fail. Stop the programs that use the disk. If it is mounted outside /etc/fstab, unmount it."
 	}
-	return "# If the disk is mounted elsewhere or has active LVM volumes, release those now. " +
-		"Remove your own lines for it from /etc/fstab."
-}
-
-// removeFstabEntry returns the commands that remove the line that addFileSystem has added for the
-// target in the shell variable target.
-func (a *attachment) removeFstabEntry() []string {
-	if a.isPoint {
-		return nil
-	}
-
-	return []string{
-		`[ ! -e /etc/fstab ] || sed -i "/` + loginUnitOf("$target") + `/d" /etc/fstab`,
-		withSystemd("systemctl daemon-reload"),
-	}
+	return "# If the disk is mounted outside /etc/fstab, unmount it now."
 }

@@ -49,7 +49,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	}
 
 	r.Lines = append(r.Lines, a.startLoginUnit(iqn)...)
-	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPrefix: "wwn-", isPath: true})
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: awaitPath("disk", iqn, u), idPattern: "wwn-*", isPath: true})
 	r.Detach = a.detachOpenISCSI(iqn)
 	return r
 }
@@ -88,22 +88,23 @@ func (a *attachment) detachOpenISCSI(iqn string) []string {
 	findMap := []string{
 		"dir=$1 map=",
 		`target=$(iscsiadm -m node 2>/dev/null | grep -m 1 -oE "$2` + anyGeneration + `\$" || echo "$2")`,
-		"device=$(realpath " + paths + " 2>/dev/null | head -n 1)",
-		`for holder in /sys/block/"${device##*/}"/holders/*/dm; do`,
+		"disk=$(realpath " + paths + " 2>/dev/null | head -n 1)",
+		`for holder in /sys/block/"${disk##*/}"/holders/*/dm; do`,
 		`  if grep -qs ^mpath- "$holder/uuid"; then map=$(cat "$holder/name"); fi`,
 		"done",
 	}
+	findMap = append(findMap, findEntries(`"`+loginUnitOf("$target")+`"`)...)
 
 	logout := []string{`iscsiadm -m node -T "$target" --logout`, `iscsiadm -m node -T "$target" -o delete`}
 	base, _ := iscsi.CutGeneration(iqn) // the host may use an earlier generation
 	arguments := []string{"/mnt/" + a.export, base}
 	if !a.outdated {
-		release := append(a.unmount(), isNotMounted(paths), removeMap)
-		detach := slices.Concat(stopLoginUnit(), logout, a.removeFstabEntry())
-		return callFunction("detach_iscsi", slices.Concat(findMap, a.ifReleased(release, detach)), arguments...)
+		release := append(a.unmount(), isNotMounted(paths), removeVolumes, removeMap)
+		detach := slices.Concat(stopLoginUnit(), logout, a.disableEntries())
+		return callDetach("detach_iscsi", slices.Concat(findMap, a.ifReleased(release, detach)), arguments...)
 	}
 
-	// Either branch fails the requests for which umount would wait. The line in /etc/fstab stays,
+	// Either branch fails the requests for which umount would wait. The lines in /etc/fstab stay,
 	// because the volume has the same identity at its new gateway.
 	failRequests := slices.Concat(
 		[]string{`if [ -n "$map" ]; then`, `  multipathd disablequeueing map "$map"`, "else"},
@@ -111,8 +112,8 @@ func (a *attachment) detachOpenISCSI(iqn string) []string {
 		[]string{"fi"})
 
 	logoutAfterMap := slices.Concat([]string{`if [ -n "$map" ]; then`}, indent(logout), []string{"fi"})
-	release := a.ifReleased(append(a.unmount(), removeMap), logoutAfterMap)
-	return callFunction("remove_iscsi", slices.Concat(findMap, stopLoginUnit(), failRequests, release), arguments...)
+	release := a.ifReleased(append(a.unmount(), removeVolumes, removeMap), logoutAfterMap)
+	return callDetach("remove_iscsi", slices.Concat(findMap, stopLoginUnit(), failRequests, release), arguments...)
 }
 
 // allPaths returns a shell pattern for the devices of a target at all addresses.
@@ -145,6 +146,6 @@ func (a *attachment) multipath(iqn string, u *url.URL) api.AttachRecipe {
 
 	anyPath := `"$(realpath ` + allPaths(iqn) + ` | head -n 1)"`
 	findMap := `map=$(cat /sys/block/"$(basename ` + anyPath + `)"/holders/*/dm/name)`
-	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPrefix: "dm-uuid-mpath-"})
+	a.addFileSystem(&r, scsiDisk{iqn: iqn, find: findMap + "; disk=/dev/mapper/$map", idPattern: "dm-uuid-*mpath-*"})
 	return r
 }

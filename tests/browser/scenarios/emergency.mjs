@@ -59,7 +59,7 @@ await scenario(async () => {
     await page.goto("/");
     await follow("Show how to attach hosts");
     await page.locator("summary", { hasText: "Linux over iSCSI" }).first().click();
-    await sees(page, "details[open] pre", "mkdir -p /mnt/");
+    await sees(page, "details[open] pre", "mount_volume");
     await accessible(page, "steps");
     await follow("Set a new secret on gw2");
     await page.waitForURL((url) => url.origin !== facts.base);
