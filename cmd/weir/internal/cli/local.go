@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Installation is the state of the Debian package on a computer.
@@ -84,6 +85,24 @@ func (in Installation) services() ([]Service, error) {
 		return all[:min(len(all), 1)], nil
 	}
 	return all, nil
+}
+
+// OnlyData returns the data directory of the only packaged service. If there are several, the error
+// has the given command line for each of them.
+func (in Installation) OnlyData(command string) (string, error) {
+	switch len(in.Roles) {
+	case 0:
+		return "", fmt.Errorf("%w: --data is required, because this computer has no packaged service", exit.ErrUsage)
+	case 1:
+		return in.Data(in.Roles[0]), nil
+	}
+
+	var steps []string
+	for _, role := range in.Roles {
+		s := in.service(role)
+		steps = append(steps, api.Step("for "+s.Title+", run", command+" --data "+shell.Word(s.data)))
+	}
+	return "", api.WithAdvice(fmt.Errorf("%w: this computer has several services", exit.ErrUsage), steps...)
 }
 
 // named returns the service for a value of --service.

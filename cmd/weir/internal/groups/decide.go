@@ -60,7 +60,7 @@ func groupRestore(r *cli.Remote) *cobra.Command {
 }
 
 func cancelRestore(c *cobra.Command, d *client.Client, args []string) (api.GroupDecision, error) {
-	group, err := lookup.Group(c, d, args)
+	group, err := lookup.GroupToRestore(c, d, args)
 	if errors.Is(err, api.ErrUnavailable) { // only a gateway with the single group main waits for a restore before it lists its groups
 		group, err = api.DefaultGroup, nil
 	}
@@ -135,7 +135,7 @@ func sendDecision(ctx context.Context, c *cobra.Command, d *client.Client, args 
 
 	name, err := lookup.NamedGroup(c, args)
 	if name = cmp.Or(name, workflow.RestoreTarget(st, in.From)); err == nil && name == "" {
-		name, err = lookup.Group(c, d, nil)
+		name, err = lookup.GroupToRestore(c, d, nil)
 	}
 	if err != nil {
 		return nil, err

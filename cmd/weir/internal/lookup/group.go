@@ -11,21 +11,37 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // Group returns the group that a command applies to: the one in args (at most one) or --group, or
-// else the daemon's only group. With several groups it never guesses, not even main, because a
-// script written for a single group could stop or overwrite the wrong machines.
+// else the only group that the daemon's lists show. With several groups it never guesses, not even
+// main, because a script written for a single group could stop or overwrite the wrong machines.
 func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	return namedOrOnlyGroup(c, d, args, false)
+}
+
+// GroupToRestore is like Group, but counts an unused default group too, because a restore may be
+// meant to fill it.
+func GroupToRestore(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	return namedOrOnlyGroup(c, d, args, true)
+}
+
+func namedOrOnlyGroup(c *cobra.Command, d *client.Client, args []string, withUnused bool) (string, error) {
 	if name, err := NamedGroup(c, args); err != nil || name != "" {
 		return name, err
 	}
 
 	st, err := d.Status(c.Context())
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", err
+	}
+	if !withUnused && st.Health.State != api.HealthStarting { // a group that is not open yet may look unused
+		st = render.WithoutUnusedGroups(st)
+	}
+
+	switch {
 	case len(st.Groups) == 1:
 		return cmp.Or(st.Groups[0].Name, st.Groups[0].ID), nil
 	case len(st.Groups) == 0 && st.Health.State == api.HealthStarting:

@@ -125,7 +125,13 @@ func showAlerts(p *output.Printer, a api.Alerts) {
 }
 
 func showReceivers(p *output.Printer, l []api.AlertReceiver, fine string) {
-	if len(l) == 0 {
+	switch {
+	case len(l) > 0:
+	case p.Status != nil && p.Status().Role == api.RoleGateway:
+		render.Advice(p, "", api.Steps(
+			api.Step("this gateway has no receiver of its own, and passes its alerts to the nodes; to see their receivers, run there", "weir alert list"),
+			api.Step("to be notified while the nodes are unreachable, add a receiver here too; see", "weir alert add --help")))
+	default:
 		render.Advice(p, "", api.Step("nobody is notified; to add a webhook or a mail server, see", "weir alert add --help"))
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // BackupCommand returns weir backup.
@@ -25,7 +26,7 @@ func BackupCommand() *cobra.Command {
 			"That of a node also contains the recovery plans, the sites and the minimum retention.\n" +
 			"It includes private keys and secrets, so store it as securely as you store those.\n\n" +
 			"To keep recovery points of a VM, see weir protect vm --help.",
-		Example: "  weir backup config config.tar --data /var/lib/weir/gateway\n" +
+		Example: "  weir backup config config.tar\n" +
 			"  weir backup fetch config.tar --context gw1\n" +
 			"  weir backup restore config.tar --data /var/lib/weir/gateway",
 	}
@@ -37,8 +38,14 @@ func BackupCommand() *cobra.Command {
 		Use:     "config FILE",
 		Short:   "Save the configuration in a data directory, even while the daemon runs",
 		Args:    cobra.ExactArgs(1),
-		Example: "  weir backup config config.tar --data /var/lib/weir/gateway",
-		RunE: func(c *cobra.Command, args []string) error {
+		Example: "  weir backup config config.tar",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if !c.Flags().Changed("data") {
+				if data, err = cli.ReadInstallation().OnlyData("weir backup config " + shell.Word(args[0])); err != nil {
+					return err
+				}
+			}
+
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if err != nil {
 				return err
@@ -83,11 +90,10 @@ func BackupCommand() *cobra.Command {
 		},
 	}
 
-	for _, sub := range []*cobra.Command{save, load} {
-		sub.Flags().StringVar(&data, "data", "", "data `DIR` of the daemon")
-		_ = sub.MarkFlagRequired("data") // the flag exists
-		c.AddCommand(sub)
-	}
+	save.Flags().StringVar(&data, "data", "", "data `DIR` of the daemon (default: that of the only packaged service)")
+	load.Flags().StringVar(&data, "data", "", "data `DIR` of the daemon")
+	_ = load.MarkFlagRequired("data") // the flag exists
+	c.AddCommand(save, load)
 
 	return c
 }
