@@ -172,6 +172,17 @@ func TestStatusSaysWhatNext(t *testing.T) {
 	}
 }
 
+func TestNoStepForMovedVolumes(t *testing.T) {
+	away := &api.Elsewhere{From: "gw/shop", Holder: "gw2"}
+	s := api.Status{
+		Groups:  []api.Group{{Name: "main"}, {Name: "shop", Moved: true, Elsewhere: away}},
+		Volumes: []api.Volume{{Name: "web", Group: "shop"}},
+	}
+	if step := nextStep(s); step != "" {
+		t.Errorf("the next step is %q", step)
+	}
+}
+
 // An outage is reported once, although it makes two alerts fire, and its command can be copied from
 // a narrow terminal.
 func TestOneNoticePerEvent(t *testing.T) {

@@ -291,7 +291,15 @@ func nextStep(s api.Status) string {
 		return ""
 	}
 
-	v := s.Volumes[0]
+	// The volumes of a group that has moved take neither disks nor hosts here.
+	i := slices.IndexFunc(s.Volumes, func(v api.Volume) bool {
+		return !slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.Has(v) && g.Elsewhere != nil })
+	})
+	if i < 0 {
+		return ""
+	}
+
+	v := s.Volumes[i]
 	optedOut := slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.Has(v) && g.Standby.Mode == api.StandbyNone })
 	switch {
 	case len(s.Disks) == 0 && !optedOut:
