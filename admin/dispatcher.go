@@ -173,7 +173,7 @@ func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api
 // first. When an admin starts one as a job, the other jobs must not keep it from running.
 var recoveryCalls = []*calls.Spec{
 	calls.Failover.Spec, calls.FailoverGroups.Spec, calls.FailoverPlan.Spec, calls.Cutover.Spec, calls.CutoverPlan.Spec,
-	calls.Revert.Spec, calls.RestoreMachine.Spec, calls.AssembleSnapshot.Spec, calls.StopRun.Spec,
+	calls.CutoverVolumes.Spec, calls.Revert.Spec, calls.RestoreMachine.Spec, calls.AssembleSnapshot.Spec, calls.StopRun.Spec,
 }
 
 // asJob starts a long call as a job, and responds with the job and its location.

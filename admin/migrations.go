@@ -34,6 +34,9 @@ type Failovers interface {
 	// FailoverGroups is Failover for several groups. If one of them is refused, none is fenced.
 	// After that, a group that fails does not stop the others.
 	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
+	// FinishMove makes the gateways that serve the volumes of another gateway their home. It deletes
+	// no data, and calling it again completes an interrupted call.
+	FinishMove(ctx context.Context, gateway string, report func(api.Progress)) (api.FinishedMove, error)
 }
 
 // Failbacks brings a group back to the gateway that it was cut over from.
@@ -63,6 +66,12 @@ func migrationRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.CloseMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
 			return b.Migrations.CloseMigration(ctx, in.Group)
+		}),
+		progressRoute(calls.CutoverVolumes, func(ctx context.Context, in calls.With[api.MoveRequest], report func(api.Progress)) (api.Move, error) {
+			return b.Runs.CutoverVolumes(ctx, in.Body, report)
+		}),
+		progressRoute(calls.FinishMove, func(ctx context.Context, in calls.With[api.MoveRequest], report func(api.Progress)) (api.FinishedMove, error) {
+			return b.Failovers.FinishMove(ctx, in.Body.Name, report)
 		}),
 		jsonRoute(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
 			items, err := b.Failovers.Failovers(ctx)

@@ -144,7 +144,7 @@ var tags = []struct{ name, description, segments string }{
 	{"snapshots", "Recovery points, snapshots and clones", "snapshots snapshot-at schedules moments clones pins"},
 	{"disks", "Standby disks", "disks"},
 	{"machines", "Protected VMs and servers", "machines protections vms"},
-	{"recovery", "Migration, failover, failback and recovery plans", "migration failback failbacks failovers recovery"},
+	{"recovery", "Migration, failover, failback and recovery plans", "migration failback failbacks failovers moves recovery"},
 	{"cluster", "The provider cluster, and checks of its data", "cluster index scrub verify"},
 	{"pair", "Two gateways that mirror each other", "pair"},
 	{"monitoring", "Status, alerts and diagnosis", "status alerts events report trace support-bundle"},

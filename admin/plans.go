@@ -33,6 +33,9 @@ type Runs interface {
 	FailoverPlan(ctx context.Context, in api.PlanFailoverRequest, report func(api.Progress)) (api.Run, error)
 	// ReviewFailover says what FailoverPlan would do, and changes nothing.
 	ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error)
+	// CutoverVolumes is like PlanCutovers.CutoverPlan for attached volumes, which need not be in a plan.
+	// It returns an error unless a gateway of this site serves all of them.
+	CutoverVolumes(ctx context.Context, in api.MoveRequest, report func(api.Progress)) (api.Move, error)
 	// StopRun ends the plan's unfinished run. That needs force unless it is a drill.
 	StopRun(ctx context.Context, plan string, force bool, report func(api.Progress)) (api.Run, error)
 	Runs(ctx context.Context, plan string) ([]api.Run, error)
@@ -42,7 +45,7 @@ type Runs interface {
 	Screenshot(ctx context.Context, plan, id, groupID string) ([]byte, error)
 }
 
-// PlanCutovers moves the machines of a recovery plan. A gateway moves only its own.
+// PlanCutovers moves the machines of a recovery plan. Only providers offer it.
 type PlanCutovers interface {
 	// CutoverPlan fences no group before all are verified. Calling it again continues an
 	// interrupted or failed move.

@@ -49,9 +49,13 @@ const (
 	newSuffix  = ".new" // marks a file that is still being created
 )
 
+// BasePath returns the raw image of a volume that is not adopted, in the directory of its group.
+func BasePath(dir string, id ident.VolumeID) string {
+	return filepath.Join(dir, basePrefix+id.String()+rawSuffix)
+}
+
 func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
-	stem := filepath.Join(dir, basePrefix+id.String())
-	return stem + rawSuffix, stem + leafSuffix
+	return BasePath(dir, id), filepath.Join(dir, basePrefix+id.String()+leafSuffix)
 }
 
 // createBase creates the files of a new, zero-filled volume. The files and their directory entries

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -17,6 +18,11 @@ func (n *Node) Revocations() []byte {
 		return nil
 	}
 	return meta.Encode(&all)
+}
+
+// IsRevoked reports whether this node knows that the certificates of a gateway are revoked.
+func (n *Node) IsRevoked(gateway string) bool {
+	return n.members.Registrar.Roster().Banned(meta.Subject{Role: rights.Gateway, Name: gateway})
 }
 
 // RestoreRevocations adds the result of Revocations to the roster. The node must lead. It returns

@@ -14,6 +14,7 @@ type Elsewhere struct {
 	FailedOver bool   `json:"failed_over,omitempty"`
 	Holder     string `json:"holder,omitempty" doc:"gateway that has taken the group since; absent: none, so nothing protects the machines"`
 	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so it is not known whether a gateway has taken the group"`
+	Final      bool   `json:"final,omitempty" doc:"the move was finished, so this gateway has no right to the group any more"`
 	Machine    string `json:"machine,omitempty" doc:"the name of the machine, if a protector copied it"`
 	VM         bool   `json:"vm,omitempty" doc:"that machine is a VM"`
 
@@ -47,6 +48,8 @@ func (e Elsewhere) Protection() string {
 	}
 
 	switch {
+	case e.Final:
+		return "gateway " + e.Holder + " is the home of " + subject
 	case e.Holder != "":
 		return "gateway " + e.Holder + " protects " + subject
 	case e.Unknown:
@@ -55,7 +58,7 @@ func (e Elsewhere) Protection() string {
 	return "nothing protects " + subject
 }
 
-// Servable reports whether ServeCommand is the way to protect the group again.
+// Servable reports whether a gateway can serve the group, and so protect it again.
 func (e Elsewhere) Servable() bool {
 	return e.Machine == "" && e.Holder == "" && !e.Local && !e.Handover
 }
@@ -126,6 +129,9 @@ func (a Arrival) steps() (steps []nextStep) {
 
 	// A protected machine has its own ways back.
 	switch {
+	case a.Final:
+		add(rankUndo, "to delete the outdated copy, run on "+gateway, "weir group delete "+shell.Word(group))
+		return steps
 	case a.VM:
 		add(rankProtect, "to protect the VM again and bring it home, run on "+a.NodeText(), a.Command())
 		return steps
@@ -198,8 +204,10 @@ func (e Elsewhere) Command() string {
 		return "weir protect vm DOMAIN --adopt --as " + shell.Word(e.Machine)
 	case e.Handover:
 		return ProtectCommand(e.From, Migration{})
+	case e.FailedOver:
+		return ServeCommand(e.From)
 	}
-	return ServeCommand(e.From)
+	return MoveCommand(e.From)
 }
 
 // ProtectCommand returns the shell command with which a gateway resumes replicating the group named

@@ -30,12 +30,12 @@ func TestAdviceForTheReturn(t *testing.T) {
 
 func TestAdviceLeadsWithTheStepThatFits(t *testing.T) {
 	for want, e := range map[string]Elsewhere{
-		"run on p1:\n  weir failover gw1/shop --serve": {},
-		":\n  weir migrate domain shop\nto serve":      {Defined: true},
-		":\n  weir migrate domain shop\nto protect":    {Machine: "shop"},
-		":\n  weir migrate domain shop\nto go back":    {Local: true},
-		":\n  weir group restore --from gw1/shop\n":    {Handover: true},
-		"run on p1:\n  weir failback gw1/shop":         {Holder: "gw2"},
+		"run on p1:\n  weir migrate cutover gw1/shop": {},
+		":\n  weir migrate domain shop\nto serve":     {Defined: true},
+		":\n  weir migrate domain shop\nto protect":   {Machine: "shop"},
+		":\n  weir migrate domain shop\nto go back":   {Local: true},
+		":\n  weir group restore --from gw1/shop\n":   {Handover: true},
+		"run on p1:\n  weir failback gw1/shop":        {Holder: "gw2"},
 	} {
 		e.From, e.Node = "gw1/shop", "p1"
 		advice := Migration{Group: "shop", Elsewhere: &e}.Advice()
@@ -47,7 +47,7 @@ func TestAdviceLeadsWithTheStepThatFits(t *testing.T) {
 
 func TestGroupsShareTheirSteps(t *testing.T) {
 	advice := ArrivalAdvice(Arrival{Elsewhere: Elsewhere{From: "gw1/a"}}, Arrival{Elsewhere: Elsewhere{From: "gw1/b"}})
-	if !strings.Contains(advice, "gw1/a --serve\n  weir failover gw1/b --serve\n") || strings.Count(advice, "run on gw1:") != 1 {
+	if !strings.Contains(advice, "gw1/a\n  weir migrate cutover gw1/b\n") || strings.Count(advice, "run on gw1:") != 1 {
 		t.Error(advice)
 	}
 }

@@ -9,6 +9,7 @@ type Outage struct {
 	Reason       string    `json:"reason,omitempty" doc:"why the latest attempt failed; absent during the first attempt"`
 	Slow         bool      `json:"slow,omitempty" doc:"replication still reaches a node, so the cluster is only slow"`
 	Incompatible bool      `json:"incompatible,omitempty" doc:"a node answers, but its release does not work with this one"`
+	Revoked      bool      `json:"revoked,omitempty" doc:"the cluster has revoked this daemon's certificate"`
 	Nodes        []string  `json:"nodes,omitempty" doc:"the members when it was last seen"`
 	Points       uint64    `json:"points,omitempty" doc:"number of points of this gateway's group that the cluster had at that time"`
 }

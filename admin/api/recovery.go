@@ -19,6 +19,8 @@ type Recovery struct {
 	Loss            Loss      `json:"loss"`
 	LagLimitSeconds float64   `json:"lag_limit_seconds" doc:"the lag above which the group is behind: its RPO, or else the limit of the alert rule lag"`
 
+	OneComputer bool `json:"one_computer,omitempty" doc:"one computer has the volumes, their standby disks and all recovery points; only a node or weir up knows that"`
+
 	Unsynced []string `json:"unsynced,omitempty" doc:"the volumes that are in their first sync, if a gateway can serve the group's other volumes without them"`
 
 	StandbyRequired bool     `json:"standby_required" doc:"a volume without a standby disk is a problem"`

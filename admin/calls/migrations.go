@@ -33,6 +33,18 @@ var (
 		Summary: "Close a finished migration, whose machines need no protection from Weir",
 	})
 
+	CutoverVolumes = declare[With[api.MoveRequest], api.Move]("cutoverVolumes", "POST /moves", Spec{
+		Summary: "Cut over the attached volumes of a gateway, and serve them at this site, or continue doing so; at a provider",
+		Role:    Admin,
+		Long:    true,
+	})
+
+	FinishMove = declare[With[api.MoveRequest], api.FinishedMove]("finishMove", "POST /moves/finish", Spec{
+		Summary: "Make this site the home of the volumes that it serves for a gateway, and revoke that gateway if it has nothing else; at a provider",
+		Role:    Admin,
+		Long:    true,
+	})
+
 	ListFailovers = declare[None, api.FailoverList]("listFailovers", "GET /failovers", Spec{
 		Summary: "Show what a failover of each group would start, or has started; at a provider",
 	})

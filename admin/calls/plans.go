@@ -51,7 +51,7 @@ var (
 	})
 
 	CutoverPlan = declare[api.PlanCutoverRequest, api.Run]("cutoverPlan", "POST /recovery/plans/{plan}/cutover", Spec{
-		Summary: "Cut over the groups of a plan and start their machines, or continue doing so; at a provider, or at a gateway for its own groups",
+		Summary: "Cut over the groups of a plan and start their machines, or continue doing so; at a provider",
 		Long:    true,
 	})
 

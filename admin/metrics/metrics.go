@@ -102,7 +102,7 @@ var allMetrics = []*metric{
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
 	journalOldestMetric, journalBytesMetric, journalShortenedMetric,
-	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,
+	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, oneComputerMetric, weightMetric, memberMetric,
 	linkRateMetric, linkRoundTripMetric, linkLossMetric,
 	machineStateMetric, machineAgeMetric, machineLeftMetric,
 	planReadyMetric, drillFailedMetric, drillDurationMetric, drillOverdueMetric, drillPassedMetric,

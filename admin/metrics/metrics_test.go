@@ -33,7 +33,7 @@ const (
 func everything() api.Status {
 	s := api.Status{
 		Role:    api.RoleAll,
-		Groups:  []api.Group{{Name: "main", Replication: "on"}},
+		Groups:  []api.Group{{Name: "main", Replication: "on", Recovery: api.Recovery{OneComputer: true}}},
 		Store:   &api.Store{},
 		Space:   []api.Space{{Path: "/data"}},
 		Cluster: &api.Cluster{Nodes: []api.Node{{Name: "a"}}},

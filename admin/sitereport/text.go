@@ -38,7 +38,7 @@ func Text(r api.SiteReport) string {
 			if !m.Drilled.IsZero() {
 				drill += " " + m.Drilled.In(r.Made.Location()).Format(time.DateOnly)
 			}
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Host, m.State, loss(m.Loss, r.Made), drill,
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Host, m.StateText(), loss(m.Loss, r.Made), drill,
 				humanize.IBytes(uint64(m.DiskBytes)), humanize.IBytes(uint64(m.StoredBytes)))
 		}
 		_ = table.Flush() // writing to memory cannot fail

@@ -2,6 +2,8 @@ package web
 
 import (
 	"context"
+	"net/url"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -28,12 +30,15 @@ type reportView struct {
 	api.SiteReport
 	Rows   []reportRow
 	AtNode bool
+
+	HasVolumes bool // some rows are groups of attached volumes
 }
 
-// reportRow is a machine with its state in words.
+// reportRow is a machine, or a group of attached volumes, with its state in words.
 type reportRow struct {
 	api.ReportMachine
 	Word stateLabel
+	Link string // to its page
 }
 
 func reportParts(_ context.Context, v *visit) ([]part, error) {
@@ -43,11 +48,21 @@ func reportParts(_ context.Context, v *visit) ([]part, error) {
 	}
 
 	view := reportView{SiteReport: report, AtNode: v.atNode()}
+	list, _ := v.site.opt.Source.MachineList() // the report has just been made from it
 	for _, m := range report.Machines {
-		if v.status.TitleOf(m.Name) != m.Name { // a served group of volumes is no machine
-			continue
+		row := reportRow{ReportMachine: m, Link: "/machines/" + url.PathEscape(m.Name)}
+		row.Word = v.machineRow(api.MachineStatus{State: m.State}).Word
+		if m.StateText() != string(m.State) {
+			row.Word.Text = "On one computer"
 		}
-		view.Rows = append(view.Rows, reportRow{m, v.machineRow(api.MachineStatus{State: m.State}).Word})
+
+		row.Name = v.status.TitleOf(m.Name)
+		isMachine := slices.ContainsFunc(list.Items, func(x api.MachineStatus) bool { return x.Name == m.Name && x.Kind != "" })
+		if i := slices.IndexFunc(v.status.Groups, func(g api.Group) bool { return g.Title() == row.Name }); i >= 0 && !isMachine {
+			row.Link = "/groups/" + v.status.Groups[i].ID
+			view.HasVolumes = true
+		}
+		view.Rows = append(view.Rows, row)
 	}
 
 	return []part{{"report", "report", view}}, nil

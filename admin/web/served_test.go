@@ -101,7 +101,7 @@ func TestCutoverLeadsToTheButtonThatServes(t *testing.T) {
 	st.Groups[0].Moved = true
 	st.Groups[0].Elsewhere = &api.Elsewhere{From: "home/main", Node: "p1"}
 	expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration",
-		"nothing protects its volumes", "in the console of p1", "Serve the volumes", "run on p1", "weir failover home/main --serve")
+		"nothing protects its volumes", "in the console of p1", "Serve the volumes", "run on p1", "weir migrate cutover home/main")
 
 	st.Role = api.RoleProvider
 	f := &fake{status: st, failovers: []api.Failover{{Name: "home/main", ID: "g0", Gateway: "home", State: api.FailoverMoved}}}
@@ -253,7 +253,7 @@ func TestFirstPageReportsCutoversThatNothingServes(t *testing.T) {
 	}
 
 	want := []string{"Groups a, b have moved", "Nothing protects volumes vm0, vm1", "run on p1",
-		"weir failover home/a --serve", "weir failover home/b --serve", "weir migrate close b"}
+		"weir migrate cutover home/a", "weir migrate cutover home/b", "weir migrate close b"}
 	expectOneBanner(t, f, want...)
 
 	f.status.Alerts = []api.Alert{{Rule: api.RuleUnprotected, Subject: "a", Text: "it was cut over"}}

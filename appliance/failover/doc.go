@@ -9,6 +9,8 @@
 // of them could. After the failover, it gives the group and its disks to that gateway. A group
 // that was cut over needs no failover, and is served from the disks of its cutover.
 //
+// FinishMove makes the gateway that serves a group its home, so that no failback is expected.
+//
 // The cluster's record of a machine says which node has failed it over, and to which disks. It gets
 // them before they are released, and every node consults it. The node's own files only hold the
 // progress of that work.

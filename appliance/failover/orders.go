@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
@@ -38,6 +39,12 @@ type Gateways interface {
 	Ask(ctx context.Context, gateway string, in serveorder.Request) (serveorder.Reply, error)
 	// Grant allows a gateway to read and take a group.
 	Grant(ctx context.Context, group ident.GroupID, gateway string) error
+	// Withdraw ends the right of a gateway to read and take a group that it does not hold.
+	Withdraw(ctx context.Context, group ident.GroupID, gateway string) error
+	// Revoke makes the cluster refuse all certificates of a gateway.
+	Revoke(ctx context.Context, gateway string) error
+	// Contact returns whether a gateway is calling this node's cluster, or is revoked.
+	Contact(gateway string) contact.State
 }
 
 // hostRecords is the part of cluster.Records that carries orders.
@@ -250,4 +257,28 @@ func (c clusterAdapter) Grant(ctx context.Context, group ident.GroupID, gateway 
 		return nil
 	}
 	return apierr.FromCluster(err)
+}
+
+func (c clusterAdapter) Withdraw(ctx context.Context, group ident.GroupID, gateway string) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err := rpc.NewRightsClient(c.client.Conn).Grant(ctx, &rpc.GrantRequest{Group: group.UUID[:], Gateway: gateway, Withdraw: true})
+	if errors.Is(err, rpc.ErrUnknown) { // it has no right already
+		return nil
+	}
+	return apierr.FromCluster(err)
+}
+
+func (c clusterAdapter) Revoke(ctx context.Context, gateway string) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err := rpc.NewRightsClient(c.client.Conn).Revoke(ctx, &rpc.RevokeRequest{Name: gateway, Role: rights.Gateway})
+	return apierr.FromCluster(err)
+}
+
+func (c clusterAdapter) Contact(gateway string) contact.State {
+	if c.client.LocalNode.IsRevoked(gateway) {
+		return contact.Revoked
+	}
+	return c.client.LocalNode.KnownContact(gateway).State
 }

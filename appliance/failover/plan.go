@@ -175,7 +175,7 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 			}
 
 			if p.State == api.FailoverMoved && !p.Retired && !describe.HandedOver(g) {
-				cutOver = append(cutOver, p.Name)
+				cutOver = append(cutOver, api.MoveCommand(p.Name))
 			}
 
 			_, here := s.recordedLoss(g)
@@ -191,7 +191,7 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 			return nil, damage
 		case len(out) == before && serve && len(cutOver) > 0: // a machine may need their disks
 			return nil, api.WithAdvice(fmt.Errorf("%w: the groups of gateway %s were cut over, and are served only if you name them", api.ErrConflict, name),
-				api.Step("to serve them", "weir failover "+shell.Join(cutOver...)+" --serve"))
+				api.Step("to serve them", cutOver...))
 		case len(out) == before && serve:
 			return nil, api.Advise(fmt.Errorf("%w: gateway %s has no attached volumes to serve", api.ErrConflict, name), "%s", listAdvice)
 		case len(out) == before:

@@ -9,12 +9,40 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/migration/migrate"
 	"github.com/weirstor/weir/appliance/plans/planmove"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
-// Announce reports that a move, which was started at a node, waits for this gateway. It does not
+// Hosts tells which host has attached a volume, or "" if none has.
+type Hosts interface {
+	AttachedTo(export string) string
+}
+
+// PlanMover runs the cutovers that a node orders from this gateway in a planned move.
+type PlanMover struct {
+	migrations *Migrator
+	hosts      Hosts
+	running    sync.Map    // the keys are the plans whose cutovers are running
+	announced  chan string // the plans for Serve
+}
+
+// NewPlanMover returns a PlanMover that runs no cutover until Serve.
+func NewPlanMover(migrations *Migrator, hosts Hosts) *PlanMover {
+	return &PlanMover{migrations: migrations, hosts: hosts, announced: make(chan string, 64)}
+}
+
+// CutoverPlan implements admin.PlanCutovers at a gateway, which starts no move.
+func (s *PlanMover) CutoverPlan(_ context.Context, in api.PlanCutoverRequest, _ func(api.Progress)) (api.Run, error) {
+	return api.Run{}, api.WithAdvice(fmt.Errorf("%w: a planned move is started at its destination", api.ErrUnsupported),
+		api.Step("to move this host's machines, run on the plan's node",
+			shell.Join("weir", "migrate", "cutover", "--plan", in.Plan, "--host", s.migrations.groups.Proc.CertName)))
+}
+
+// Announce reports that a move waits for this gateway. It does not
 // block, and is repeated with each poll.
 func (s *PlanMover) Announce(plan string) {
 	select {
@@ -103,6 +131,60 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 	}
 	return err
 }
+
+// pastFence reports whether the group's cutover has passed its point of no return.
+func (x *migration) pastFence() bool {
+	return x.state() == migrate.Fenced || x.state() == migrate.Done && x.g.Moved()
+}
+
+// migrateToDisks returns the IDs of the standby disks to which a group migrates. It starts that
+// migration if there is none.
+func (s *PlanMover) migrateToDisks(ctx context.Context, x *migration) (disks []string, started bool, _ error) {
+	if started = !x.pastFence() && !x.current().Active(); started {
+		if _, err := s.migrations.StartMigration(ctx, x.g.Name, api.MigrationStart{}); err != nil {
+			return nil, false, err
+		}
+	}
+
+	m := x.current()
+	if m.Clone != nil || m.Handover {
+		return nil, false, api.Advise(fmt.Errorf("%w: group %s has a migration that does not go to its standby disks", api.ErrConflict, x.g.Name),
+			"%s", api.Step("to cancel that migration", "weir migrate abort "+shell.Word(x.g.Name)))
+	}
+
+	for _, d := range m.Disks {
+		disks = append(disks, d.ID)
+	}
+
+	return disks, started, nil
+}
+
+// checkSourceStops refuses a group whose machine would keep running beside its copy.
+func (s *PlanMover) checkSourceStops(g *group.Group) error {
+	hook := g.Hooks.Path(group.HookQuiesce)
+	if there, err := daemon.Exists(hook); there || err != nil {
+		return err
+	}
+
+	if m := g.Summary().Protection; m != nil && !m.Ended() && m.Kind == api.SourceOther { // a cutover stops only VMs and servers
+		return api.Advise(fmt.Errorf("%w: Weir cannot stop machine %s before its copy starts", api.ErrConflict, g.Name),
+			"install a hook as %s that stops its applications and frees its addresses", hook)
+	}
+
+	for _, v := range g.Path.Volumes() {
+		if host := s.hosts.AttachedTo(v.Name()); host != "" {
+			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s, and nothing would stop that machine before its copy starts", api.ErrConflict, v.Name(), host),
+				"detach the volume or shut the machine down, or install a hook that does so as %s", hook)
+		}
+	}
+
+	return nil
+}
+
+// withoutStart leaves out the start hook, because the node starts the machine.
+type withoutStart struct{ migrate.System }
+
+func (withoutStart) Start(context.Context, *migrate.Migration) error { return nil }
 
 // ordered makes the steps of a cutover wait for the node.
 type ordered struct {

@@ -1,9 +1,4 @@
 package rpc
 
-// The values of MovePlanRequest.Action.
-const (
-	MovePrepare  = "prepare"
-	MoveCancel   = "cancel"
-	MoveStart    = "start"
-	MoveExchange = "exchange"
-)
+// MoveExchange is the value of MovePlanRequest.Action.
+const MoveExchange = "exchange"

@@ -106,6 +106,8 @@ func (s *twoSites) start() {
 func (s *twoSites) listAlternatives() {
 	s.advice.Alternative("weir group takeover *", "it undoes a cutover or a failover")
 	s.advice.Alternative("weir failover gw1* --serve", "the disks can also stay unserved")
+	s.advice.Alternative("weir migrate cutover gw1/*", "a cutover can also be undone")
+	s.advice.Alternative("weir migrate finish gw1", "it excludes the failback")
 	s.advice.Alternative("weir migrate close *", "it leaves moved data unprotected")
 	s.advice.Alternative("weir group standby none *", "it leaves a group without standby disks")
 	s.advice.Alternative("weir failover gw1", "it releases the disks without serving them")
@@ -408,7 +410,7 @@ func (s *twoSites) migrate() {
 	s.advice.Follow("migrate cutover")
 	s.source.run("weir status --check")
 
-	s.advice.Follow("--serve")
+	s.advice.Follow("migrate cutover gw1/web")
 	s.advice.Follow("--replace")
 	s.advice.Follow("access show db")
 	s.attach(printedBy(s.standby.run("weir volume attach web db --replace --for multipath"))) // nothing is left to remove
@@ -450,7 +452,7 @@ func (s *twoSites) expectExported(volume string, last int) {
 // undoCutover takes the other way that a cutover offers.
 func (s *twoSites) undoCutover() {
 	s.source.run("weir migrate start archive --wait")
-	s.advice.Follow("migrate cutover")
+	s.advice.Follow("migrate cutover archive")
 	s.source.run("weir status --check")
 	s.advice.Follow("migrate close archive")
 	s.advice.Follow("group takeover archive")

@@ -170,7 +170,7 @@ var operations = []operation{{
 	finished:  []check{retired(true), noFiles("gw1/groups/web*"), noFiles("standby/web-*"), imageIsCurrent, pointIsCurrent},
 	unchanged: []check{retired(false), protectedAt(home), standbyDisks(1), imageIsCurrent, pointIsCurrent},
 }, {
-	name:    "Planned move from a node",
+	name:    "Planned move",
 	daemons: bothSites,
 	needs:   bothSites,
 	prepare: func(s *site) []command {
@@ -180,15 +180,16 @@ var operations = []operation{{
 	finished:  []check{runPassed, heldBy(standby), servedAt(standby)},
 	unchanged: []check{noActiveRun, heldBy(home), servedAt(home), standbyDisks(1)},
 }, {
-	name:    "Planned move from a gateway",
+	name:    "End of a move",
 	daemons: bothSites,
-	needs:   bothSites,
+	needs:   []string{node, standby},
 	prepare: func(s *site) []command {
 		s.addPlan()
-		return []command{{home, "migrate cutover --plan site"}}
+		s.weir(node, "migrate cutover gw1")
+		return []command{{node, "migrate finish gw1"}}
 	},
-	finished:  []check{runPassed, heldBy(standby), servedAt(standby)},
-	unchanged: []check{noActiveRun, heldBy(home), servedAt(home), standbyDisks(1)},
+	finished:  []check{homeIs(standby), heldBy(standby), servedAt(standby)},
+	unchanged: []check{homeIs(home), heldBy(standby), servedAt(standby)},
 }}
 
 func TestEveryOperationOfTheManualIsSwept(t *testing.T) {
@@ -306,6 +307,14 @@ func heldBy(gateway string) check {
 			return nil
 		}
 		return expect(nil, "the failover", f.State, api.FailoverStandby)
+	}
+}
+
+// homeIs tells a group that is served for another gateway from one that is at home.
+func homeIs(gateway string) check {
+	return func(s *site) error {
+		f, err := s.atNode()
+		return expect(err, "the group is away from its home", f.Live != nil, gateway != f.Gateway)
 	}
 }
 

@@ -60,10 +60,11 @@ func TestCutoverIsServedAndFailsBack(t *testing.T) {
 	write(s.gw1, 0)
 	out := s.cutOver()
 	for _, d := range []*harness.Daemon{s.gw1, s.p1} {
-		s.has(s.awaitSuccess(d, "status --check"), "nothing protects its volumes", "weir failover gw1/main --serve")
+		s.has(s.awaitSuccess(d, "status --check"), "nothing protects its volumes", "weir migrate cutover gw1/main")
 	}
 	s.has(s.weir(s.gw1, "migrate cutover"), "group main: done", serveStep)
-	s.refused(s.p1, "failover gw1 --serve", "weir failover gw1/main --serve")
+	s.refused(s.p1, "failover gw1 --serve", "weir migrate cutover gw1/main")
+	s.refused(s.p1, "migrate cutover gw1", "weir migrate cutover gw1/main")
 
 	// The node remembers the disk.
 	s.must(s.p1.Kill())

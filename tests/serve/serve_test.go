@@ -244,28 +244,34 @@ func TestPlanServes(t *testing.T) {
 
 //weir:extra
 func TestPlannedMoveServes(t *testing.T) {
-	for _, place := range []string{"node", "gateway"} {
-		t.Run(place, func(t *testing.T) {
-			s := newSites(t)
-			s.joinSite()
-			s.weir(s.p1, "recovery new site --set")
-			at := map[string]*harness.Daemon{"node": s.p1, "gateway": s.gw1}[place]
-			home := s.uri(s.gw1, "ds")
-			s.run("qemu-io", "-f", "raw", home, "-c", "write -P 2 0 1M")
-			s.has(s.weir(at, "migrate cutover --plan site"), "passed", "weir volume attach")
-			s.expectClosed(home)
-			s.holds(s.uri(s.gw2, "ds"), 2)
-			s.write(s.gw2, "ds", 3)
-			s.weir(at, "migrate cutover --plan site")
-			s.holds(s.uri(s.gw2, "ds"), 3)
-			s.shows(s.p1, "status", "weir failback --plan site")
-			s.weir(s.p1, "failback --plan site")
-			s.weir(s.gw1, "failback --plan site --yes")
-			s.holds(s.uri(s.gw1, "ds"), 3)
-			s.weir(at, "migrate cutover --plan site")
-			s.holds(s.uri(s.gw2, "ds"), 3)
-		})
-	}
+	s := newSites(t)
+	s.joinSite()
+	s.weir(s.p1, "recovery new site --set")
+	home := s.uri(s.gw1, "ds")
+	s.run("qemu-io", "-f", "raw", home, "-c", "write -P 2 0 1M")
+	s.refused(s.gw1, "migrate cutover --plan site", "weir migrate cutover --plan site --host gw1")
+
+	s.has(s.weir(s.p1, "migrate cutover --plan site"), "passed", "weir volume attach")
+	s.expectClosed(home)
+	s.holds(s.uri(s.gw2, "ds"), 2)
+	s.write(s.gw2, "ds", 3)
+	s.weir(s.p1, "migrate cutover --plan site")
+	s.holds(s.uri(s.gw2, "ds"), 3)
+
+	s.shows(s.p1, "status", "weir failback --plan site")
+	s.weir(s.p1, "failback --plan site")
+	s.weir(s.gw1, "failback --plan site --yes")
+	s.holds(s.uri(s.gw1, "ds"), 3)
+
+	// The name of the gateway moves the groups of the plan, and those that are in none.
+	s.weir(s.gw1, "group create shop")
+	s.weir(s.gw1, "volume create web 4M --group shop")
+	s.weir(s.gw1, "disk add web raw", s.path("standby/web.img"))
+	s.write(s.gw1, "web", 4)
+	s.has(s.weir(s.p1, "migrate cutover gw1"), "weir migrate finish gw1")
+	s.holds(s.uri(s.gw2, "ds"), 3)
+	s.holds(s.uri(s.gw2, "web"), 4)
+	s.has(s.weir(s.p1, "migrate finish gw1"), "weir recovery delete site")
 }
 
 // The node or the gateway is killed as soon as a step has left its file. Repeating the command then

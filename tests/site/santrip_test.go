@@ -13,7 +13,7 @@ import (
 var sanDepartures = []func(*san){
 	(*san).loseGateway,
 	(*san).loseSite,
-	(*san).moveVolumes,
+	(*san).cutoverVolumes,
 	(*san).serveEarlierPoint,
 	(*san).serveByForce,
 }
@@ -67,8 +67,8 @@ func (s *san) loseSite() {
 	s.failOver(failover{selection: selection{vms: s.vms}, lost: true, alsoLost: sanGateway})
 }
 
-// moveVolumes makes a planned move, which must keep the writes that were not sent yet.
-func (s *san) moveVolumes() {
+// cutoverVolumes makes a planned move, which must keep the writes that were not sent yet.
+func (s *san) cutoverVolumes() {
 	s.useVolumes()
 	s.runDisturbed("migrate", "cutover", "--plan", plan, "--host", sanGateway)
 }

@@ -119,13 +119,14 @@ func TestGuideMoveAndBack(t *testing.T) {
 	weir(t, ctx, s.provider, "cluster", "site", "standby", "gw2", "--node", "p1")
 	s.page.Run("snapshot create")
 	s.page.Run("snapshot serve")
-	s.page.Run("migrate domain")
+	s.page.Run("volume attach")
+	s.page.Aside("p1$ weir migrate domain --clone trial-run --qemu", 0, "…", "-blockdev 'driver=nbd,…,export=web@trial-run,…", "…")
 	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@trial-run"), 0, 1)
 	qemuBlock(t, ctx, "write", nbdURI(s.provider, "web@trial-run"), 0, 9)
 	s.page.AwaitAside("p1$ weir clone delete trial-run --yes", 0)
 	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial", "--yes")
 
-	s.page.Open("moving.md", "Move the volumes")
+	s.page.Open("moving.md", "Start a machine on the disks instead")
 	s.page.Run("migrate start")
 	s.page.Run("migrate cutover")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
@@ -133,7 +134,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its volumes", "…")
 	}
 
-	s.page.Run("--serve")
+	s.page.Run("migrate cutover gw1/main")
 	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its volumes", "…")
 	s.back.Replace("weir failback gw1", "weir failback gw1/main") // as the cutover has advised
 	s.comesBack(t, ctx)

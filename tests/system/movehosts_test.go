@@ -47,7 +47,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	s.setPlan("[[gw1/db], [gw1/wiki, gw2/web, gw2/template]]")
 
 	move := []string{"migrate", "cutover", "--plan", "shop"}
-	if out := declined(t, s.ctx, gw1.Daemon, 5, move...); !strings.Contains(out, "--plan shop --host gw1") {
+	if out := declined(t, s.ctx, gw1.Daemon, 1, move...); !strings.Contains(out, "--plan shop --host gw1") {
 		t.Errorf("the refusal lacks the command for one host:\n%s", out)
 	}
 
@@ -64,7 +64,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	s.awaitProtected(s.standby, "db", "web")
 	s.must(os.Remove(hook))
 	wiki.write(gw1, wiki.model, 2<<20, textBlocks("after the rollback"))
-	s.weir(gw1.Daemon, append(move, "--host", "gw1")...)
+	s.weir(s.node, append(move, "--host", "gw1")...)
 	t.Log(s.weir(s.node, move...))
 	s.expectRunning(s.standby, "gw1-db", "gw1-wiki", "gw2-web")
 	s.expectRunning(gw1)

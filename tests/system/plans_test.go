@@ -250,16 +250,16 @@ func TestLifeOfAPlan(t *testing.T) {
 	})
 }
 
-// TestCutoverOfAPlan moves two machines. No group is fenced while one of them fails, and a failed
+// TestCutoverOfAPlan moves two machines. The later one stays at home while the first fails, and a failed
 // check stops the move.
 //
 //weir:full-only
 func TestCutoverOfAPlan(t *testing.T) {
 	s := startPlanSites(t)
 	s.setPlan(t, "shop", fmt.Sprintf(twoSteps, "3s"))
-	s.expect(t, s.gateway, "migrate cutover --plan other", 4, "no recovery plan")
+	s.expect(t, s.node, "migrate cutover --plan other", 4, "recovery plan")
 	host := dialNBD(t, s.gateway, "m1")
-	s.expect(t, s.gateway, "migrate cutover --plan shop", 5, "nothing would stop that machine")
+	s.expect(t, s.node, "migrate cutover --plan shop --machine gw/m1", 1, "nothing would stop that machine")
 
 	log := s.file(t, "hooks.log", "")
 	for _, group := range []string{"m0", "m1"} {
@@ -279,7 +279,7 @@ func TestCutoverOfAPlan(t *testing.T) {
 	}
 
 	s.file(t, "fail-quiesce-m0", "")
-	s.expect(t, s.gateway, "migrate cutover --plan shop", 1, "group m0", "no group was fenced")
+	s.expect(t, s.node, "migrate cutover --plan shop", 1, "not all machines were moved")
 	expectHooks("quiesce m1", "quiesce m0", "resume m0", "resume m1")
 
 	last := []byte(strings.Repeat("the last write\n\x00", 256))
@@ -294,17 +294,14 @@ func TestCutoverOfAPlan(t *testing.T) {
 
 	s.remove(t, "fail-quiesce-m0")
 	s.file(t, "broken-m0", "")
-	s.expect(t, s.gateway, "migrate cutover --plan shop", 1, "all groups are cut over")
+	s.expect(t, s.node, "migrate cutover --plan shop", 1, "all groups are cut over")
 	expectHooks("quiesce m1", "quiesce m0")
 	s.expectDomains(t, "gw-m0")
 
-	if out := s.expect(t, s.gateway, "migrate cutover --plan shop --skip gw/m0 --json", 0); strings.Contains(out, "kvm1") || strings.Contains(out, "probe") || strings.Contains(out, s.dir) {
-		t.Errorf("the gateway has learned a hypervisor, a check or a path")
-	}
-
+	s.expect(t, s.node, "migrate cutover --plan shop --skip gw/m0", 0)
 	s.expectDomains(t, "gw-m0", "gw-m1")
 	s.remove(t, "broken-m0")
-	s.expect(t, s.gateway, "migrate cutover --plan shop", 0)
+	s.expect(t, s.node, "migrate cutover --plan shop", 0)
 	r := s.awaitRun(t, "the move has passed", func(r api.Run) bool { return r.Kind == api.RunMove && r.Result == api.ResultPassed })
 	s.expectOneStart(t, r)
 

@@ -73,7 +73,10 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 			}
 		}
 
-		return r, replaceHomes(r, st, in.To)
+		if err := replaceHomes(r, st, in.To); err != nil {
+			return nil, err
+		}
+		return r, s.checkHomesAdmitted(r)
 	})
 	if err != nil {
 		return api.FailbackRun{}, err
@@ -91,6 +94,17 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 
 	run.Notes = append(notes, s.stayingNotes(run)...)
 	return run, err
+}
+
+// checkHomesAdmitted refuses a failback that would wait for a revoked gateway.
+func (s *Manager) checkHomesAdmitted(r *failback.Record) error {
+	for _, m := range r.Machines {
+		if s.c.Cluster.LocalNode.IsRevoked(m.Home) {
+			return api.Advise(fmt.Errorf("%w: gateway %s is revoked, so nothing can return to it", api.ErrConflict, m.Home),
+				"%s", api.Steps("name its replacement with --to", api.Step("to keep attached volumes here for good, run", api.FinishCommand(m.Home))))
+		}
+	}
+	return nil
 }
 
 // forgetFormerHosts ends the sightings of a machine at gateways outside the site of its home. Those

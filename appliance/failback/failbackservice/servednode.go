@@ -25,7 +25,7 @@ import (
 // gateway that created it.
 func (c Components) homeOf(g *rpc.GroupStatus) string {
 	m := g.GetMachine()
-	if m.GetKind() != "" || m.GetLive() != nil || len(m.GetFormer()) > 0 {
+	if m.GetKind() != "" || m.GetLive() != nil || len(m.GetFormer()) > 0 || m.GetHome().GetGroup() != "" {
 		return m.GetHome().GetGateway()
 	}
 	id, _ := rpc.ToGroup(g.GetGroup()) // an invalid ID has no founder

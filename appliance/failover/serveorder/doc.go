@@ -1,5 +1,5 @@
 // Package serveorder defines the orders with which a node has a gateway of the standby site serve a
-// group of attached volumes.
+// group of attached volumes, and has the former home give the group up.
 //
 // The node adds a Request to the gateway's host record in Raft. The gateway finds it in its next
 // poll of the cluster's status, and stores a Reply beside it. The node then removes the order.

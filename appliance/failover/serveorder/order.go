@@ -22,6 +22,9 @@ const (
 	Check  Action = "check"  // report whether the gateway could serve the group, and change nothing
 	Take   Action = "take"   // take the group unless the gateway has it, and then as Follow
 	Follow Action = "follow" // report the progress or the result
+
+	Release Action = "release" // give up the outdated copy of a group that was cut over, and keep its files
+	List    Action = "list"    // name the groups that the gateway needs the cluster for
 )
 
 // Request is a node's order for one group.
@@ -50,6 +53,9 @@ type Reply struct {
 	// For Take and Follow:
 	Progress *api.Progress `json:"progress,omitempty"` // set once the gateway has begun to take the group
 	Served   *api.Served   `json:"served,omitempty"`   // set once hosts can attach
+
+	Leftovers []api.Leftover `json:"leftovers,omitempty"` // for Release
+	Groups    []string       `json:"groups,omitempty"`    // for List
 }
 
 // Disk is a file or device of the node. Its proof shows that the path means the same file to both

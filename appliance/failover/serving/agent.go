@@ -43,6 +43,7 @@ type Agent struct {
 	Gateway interface {
 		ServeGroup(name string, from ident.GroupID, holder ident.UUID, disks map[string]string, reserved serveorder.Reservations) error
 		DecideGroup(ctx context.Context, group string, a api.GroupAct) (api.GroupDecision, error)
+		SetGroupAside(ctx context.Context, name string) (dir string, _ error)
 	}
 	Frontends interface {
 		Access(ctx context.Context, volume string) (api.Access, error)
@@ -170,6 +171,10 @@ func (a *Agent) execute(ctx context.Context, request []byte) (serveorder.Reply, 
 		return a.check(in)
 	case serveorder.Take, serveorder.Follow:
 		return a.serve(ctx, in)
+	case serveorder.Release:
+		return a.release(ctx, in.Group)
+	case serveorder.List:
+		return a.list(), nil
 	}
 	return serveorder.Reply{}, fmt.Errorf("it does not know the action %q", in.Action)
 }

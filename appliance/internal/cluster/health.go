@@ -43,6 +43,7 @@ func (c *Client) Outage() *api.Outage {
 	if err := c.mu.err; err != nil {
 		o.Reason, o.Slow = rpc.Cause(err), rpc.IsTimeout(err) && time.Since(c.mu.shipping.at) < linkQuiet
 		o.Incompatible = errors.Is(err, release.ErrIncompatible)
+		o.Revoked = errors.Is(err, rpc.ErrRevoked)
 	}
 
 	for _, n := range c.mu.status.GetNodes() {

@@ -64,3 +64,9 @@ func GatewayGone(groups []*rpc.GroupStatus, gateway string) bool {
 		return g.GetGatewayName() == gateway && gone && !g.GetContact().GetPolicy().GetRetired()
 	})
 }
+
+// Withheld reports whether a gateway sees only the public part of a group, because it has no right
+// to the group.
+func Withheld(g *rpc.GroupStatus) bool {
+	return g != nil && g.GetKept() == nil && g.GetMachine() == nil
+}

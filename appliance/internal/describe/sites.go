@@ -63,6 +63,41 @@ func SiteRisk(st *rpc.StatusReply, gateways []string) *api.Health {
 			api.Step("if both are at the standby site", shell.Join("weir", "cluster", "site", "standby", "--node", voters[0], "--node", voters[1]))))
 }
 
+// OneComputer reports whether one computer has a group's gateway, all its replicas and its
+// standby disks. A host name alone proves nothing, because cloned systems share it, so the
+// gateway and the nodes must also be in one site. Only a node's status has these records.
+func OneComputer(st *rpc.StatusReply, g *rpc.GroupStatus, disks []*rpc.DiskStatus) bool {
+	host := func(role, name string) *rpc.HostRecord {
+		i := slices.IndexFunc(st.GetHosts(), func(h *rpc.HostRecord) bool { return h.GetRole() == role && h.GetName() == name })
+		if i < 0 {
+			return nil
+		}
+		return st.GetHosts()[i]
+	}
+
+	gateway := host(rights.Gateway, g.GetGatewayName())
+	if gateway.GetSite() == "" || len(g.GetReplicas()) == 0 || HasExportedDisk(disks) {
+		return false
+	}
+
+	nodes := slices.Clone(g.GetReplicas())
+	for _, d := range disks {
+		nodes = append(nodes, d.GetDisk().GetNode())
+	}
+	for _, name := range nodes {
+		if node := host(rights.Node, name); node.GetSite() != gateway.GetSite() || node.GetHostname() != gateway.GetHostname() {
+			return false
+		}
+	}
+	return true
+}
+
+// HasExportedDisk reports whether one of the standby disks is an NBD export, which another computer
+// may serve.
+func HasExportedDisk(disks []*rpc.DiskStatus) bool {
+	return slices.ContainsFunc(disks, func(d *rpc.DiskStatus) bool { return d.GetDisk().GetKind() == "nbd" })
+}
+
 func siteRisk(reason, action string) *api.Health {
 	return &api.Health{State: api.HealthDegraded, Rule: api.RuleSiteMajority, Reason: reason, Action: action}
 }

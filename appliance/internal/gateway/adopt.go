@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -77,5 +78,10 @@ func (gw *Gateway) DropGroup(ctx context.Context, name string, keep bool) error 
 	if there, err := daemon.Exists(entry.Home.Dir()); err == nil && !there {
 		keep = false
 	}
-	return gw.remove(ctx, entry, was, gate.DropGroup, keep)
+
+	var aside string
+	if keep {
+		aside = group.BranchName(entry.Name, time.Now())
+	}
+	return gw.remove(ctx, entry, was, gate.DropGroup, aside)
 }

@@ -25,6 +25,18 @@ import (
 // group's volumes cannot be deleted because it is read-only or damaged, its directory is renamed
 // and kept.
 func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
+	return gw.deleteGroup(ctx, name, time.Now())
+}
+
+// SetGroupAside is DeleteGroup for a read-only group that has volumes. It returns the directory that
+// keeps the group's files.
+func (gw *Gateway) SetGroupAside(ctx context.Context, name string) (dir string, _ error) {
+	now := time.Now()
+	return gw.shared.GroupDir(group.BranchName(name, now)), gw.deleteGroup(ctx, name, now)
+}
+
+// deleteGroup names a directory that it keeps after the time now.
+func (gw *Gateway) deleteGroup(ctx context.Context, name string, now time.Time) error {
 	entry, err := gw.groups.Entry(name)
 	if err != nil {
 		return err
@@ -55,7 +67,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return apierr.ErrStopping
 	}
 	defer gw.working.Done()
-	return gw.remove(ctx, entry, was, gate.DeleteGroup, true)
+	return gw.remove(ctx, entry, was, gate.DeleteGroup, group.BranchName(entry.Name, now))
 }
 
 // DropRetired deletes this gateway's copy of a retired machine whose protection has ended, with its
@@ -71,12 +83,13 @@ func (gw *Gateway) DropRetired(ctx context.Context, entry *group.Entry) error {
 	}
 	defer gw.working.Done()
 	_, _ = migration.New(gw.groups).AbortMigration(ctx, entry.Name) // usually there is none; one that remains refuses the deletion
-	return gw.remove(ctx, entry, was, gate.DropRetired, false)
+	return gw.remove(ctx, entry, was, gate.DropRetired, "")
 }
 
-// remove closes and deletes a group. With keep, a directory that may have volumes is only renamed.
-func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.EntryState, kind gate.Kind, keep bool) error {
-	if err := gw.recordDeletion(entry, was, kind, keep); err != nil {
+// remove closes and deletes a group. Unless aside is empty, a directory that may have volumes only
+// gets that name.
+func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.EntryState, kind gate.Kind, aside string) error {
+	if err := gw.recordDeletion(entry, was, kind, aside); err != nil {
 		return err
 	}
 
@@ -132,17 +145,13 @@ func lastCommit(ctx context.Context, g *group.Group) error {
 }
 
 // recordDeletion is the point of no return.
-func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kind gate.Kind, keep bool) error {
+func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kind gate.Kind, aside string) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
 	}
 
-	d := new(group.Deletion)
-	if keep {
-		d.Aside = group.BranchName(entry.Name, time.Now())
-	}
-
+	d := &group.Deletion{Aside: aside}
 	if g := was.Group; g != nil {
 		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: kind})
 		if err != nil {

@@ -120,6 +120,12 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 			api.Step("to take another gateway's group, name it", "weir group restore --from GATEWAY/NAME"))
 	}
 
+	// Hosts could write until the cluster has refused the decision, and those writes would be lost.
+	if e := g.DescribeRelocation(); e != nil && e.Final {
+		return api.WithAdvice(fmt.Errorf("%w: gateway %s is the home of group %s, and this gateway has no right to it", api.ErrConflict, e.Holder, g.Name),
+			e.Action())
+	}
+
 	for _, c := range choices {
 		if c == a.Act {
 			return nil

@@ -211,7 +211,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); seen != nil && seen.GetGatewayName() != g.Proc.CertName {
 			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
 			// A home gateway that is not online may be this one under its former name.
-			if hasReturnedHome(seen) && seen.GetContact().GetState() == api.GatewayHeard {
+			if (hasReturnedHome(seen) || describe.Withheld(seen)) && seen.GetContact().GetState() == api.GatewayHeard {
 				action = deleteOutdatedAdvice(g.Name, seen.GetGatewayName())
 			} else if g.Protector() == nil && !hasReturnedHome(seen) {
 				scope := api.FailbackScope{Machine: describe.GroupName(seen)}
@@ -230,7 +230,7 @@ func hasReturnedHome(seen *rpc.GroupStatus) bool {
 	return record != nil && record.GetKind() == "" && record.GetHome().GetGateway() == seen.GetGatewayName()
 }
 
-// deleteOutdatedAdvice is for the gateway that served a group until its home took it back.
+// deleteOutdatedAdvice is for a gateway that had a group until its present home took it.
 func deleteOutdatedAdvice(group, home string) string {
 	return api.Steps(
 		"the volumes are served at "+home+", and the copies here are outdated; "+

@@ -76,6 +76,11 @@ func (g *Group) facts(out api.Group) judge.Facts {
 		}
 	}
 
+	// The machine of a protector is the original, and may run on another computer.
+	node := g.Cluster.LocalNode
+	f.Standalone = node != nil
+	f.OneComputer = f.Standalone && out.Protection == nil && node.IsOnlyMember() && node.BucketUse() == nil && !describe.HasExportedDisk(disks)
+
 	describe.NameMachine(&out, seen.GetMachine())
 	if out.Protection != nil {
 		f.Suspect, out.Protection.VMName = out.Protection.Suspect, describe.VMNameOfGroup(seen)

@@ -251,6 +251,7 @@ func (g *Group) DescribeRelocation() *api.Elsewhere {
 				out = describe.Relocation(c)
 			}
 			out.Holder = c.GetGatewayName()
+			out.Final = describe.Withheld(c)
 		}
 	}
 

@@ -19,6 +19,10 @@ type Facts struct {
 	Purged  bool             // the cluster has deleted the group, and refuses its commits
 
 	ReturnsWithOthers bool // the standby site also serves other groups of its home gateway
+	HomeRevoked       bool // its home gateway is revoked, so it cannot return
+
+	OneComputer bool // as in api.Recovery
+	Standalone  bool // the daemon is weir up, whose user has chosen one computer
 
 	LagLimit     time.Duration
 	Standby      string // a value of api.StandbyPolicy.Mode

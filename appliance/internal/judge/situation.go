@@ -257,7 +257,7 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w = v.about(api.SiteMoved, "info", unserved)
 		w.Text = sentence(w.machines("was", "were") + " moved to the standby site")
 		w.Advice = "No gateway serves or protects the volumes there yet."
-		w.step(api.StepProtect, "Serve the volumes", "/failover", serveArguments(unserved)...)
+		w.step(api.StepProtect, "Serve the volumes", "/failover", "migrate", "cutover", unserved[0].Group)
 		w.atNode(unserved[0].Live.Node)
 	case len(moved) > 0:
 		w = v.about(api.SiteMoved, "info", moved)
@@ -273,18 +273,6 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	}
 
 	return w.Situation
-}
-
-// serveArguments returns the arguments that serve the groups whose disks are at the node of the
-// first one.
-func serveArguments(groups []Member) []string {
-	args := []string{"failover"}
-	for _, m := range groups {
-		if m.Live.Node == groups[0].Live.Node {
-			args = append(args, m.Group)
-		}
-	}
-	return append(args, "--serve")
 }
 
 func (w *wording) protected() {

@@ -34,6 +34,7 @@ func Machine(f Facts) Verdict {
 		if j.checkReplication() {
 			j.checkPoints()
 			j.checkDisks(gaps)
+			j.checkOneComputer()
 		}
 	}
 
@@ -139,6 +140,10 @@ func newJudgement(f Facts) *judgement {
 		out.Recovery.StandbyRequired = false
 	}
 
+	if f.OneComputer && !f.Standalone && f.Cluster.GetMachine().GetHome().GetGroup() != "" { // a further disk there would protect nothing
+		out.Recovery.StandbyRequired = false
+	}
+
 	j := &judgement{Facts: f, record: m, name: g.FullName(), out: Verdict{MachineStatus: out}}
 	obstacle := f.Cluster.Obstacle()
 	if obstacle != nil {
@@ -217,7 +222,9 @@ func (j *judgement) adviseReturn() {
 			out.Reason = "it is protected at the standby site"
 		}
 		j.setNext(firstCommand(out.Recovery.Action), "a gateway that can reach its disks")
-		if out.Kind == api.SourceVM || describe.Served(j.Cluster) {
+		if describe.Served(j.Cluster) && j.HomeRevoked {
+			j.setNext(api.FinishCommand(describe.HomeGateway(j.Cluster)), out.Live.Where())
+		} else if out.Kind == api.SourceVM || describe.Served(j.Cluster) {
 			j.setNext(j.recoveryCommand("failback"), out.Live.Where())
 		} else if out.Kind == api.SourceServer && out.Protector != "" {
 			j.setNext(api.ServerReturnCommand(j.Group.Name), api.ServerReturnPlace)

@@ -39,6 +39,15 @@ func (s *Service) ClusterFacts(st *rpc.StatusReply, disks []*rpc.DiskStatus, pla
 	all, suspect := judge.AllFromCluster(st, disks, s.proc.Clock.Now()), *s.suspect.Load()
 	for i := range all {
 		all[i].Plans, all[i].Suspect = plans, suspect[all[i].Group.ID].spans
+
+		if node := s.cluster.LocalNode; node != nil {
+			g := all[i].Cluster
+			all[i].HomeRevoked = node.IsRevoked(describe.HomeGateway(g))
+
+			// The original of a protected machine that is at home may be on any computer.
+			hasOriginal := g.GetMachine().GetKind() != "" && !describe.Away(g)
+			all[i].OneComputer = !hasOriginal && describe.OneComputer(st, g, all[i].Disks) && node.BucketUse() == nil
+		}
 	}
 	return all
 }

@@ -46,6 +46,9 @@ func siteReport(st *api.Status, list api.MachineList, storage []api.ReportStorag
 	if st.Situation != nil {
 		out.Summary = st.Situation.Text
 	}
+	if text := st.OneComputerText(); text != "" {
+		out.Summary += " Note that " + text + "."
+	}
 
 	size, stored := map[string]int64{}, map[string]int64{}
 	for _, v := range st.Volumes {
@@ -58,12 +61,13 @@ func siteReport(st *api.Status, list api.MachineList, storage []api.ReportStorag
 		}
 	}
 
-	for _, m := range list.Items {
+	for _, m := range slices.Concat(list.Items, attachedGroups(st, list.Items)) {
 		out.Machines = append(out.Machines, api.ReportMachine{
 			Name:        m.Name,
 			Host:        cmp.Or(m.Live.Gateway, m.Live.Node),
 			State:       m.State,
 			Loss:        m.Recovery.Loss,
+			OneComputer: m.Recovery.OneComputer,
 			LastDrill:   m.LastDrill,
 			Drilled:     m.Drilled,
 			DiskBytes:   size[m.GroupID],
@@ -82,6 +86,46 @@ func siteReport(st *api.Status, list api.MachineList, storage []api.ReportStorag
 	})
 
 	return out
+}
+
+// attachedGroups describes the groups of attached volumes that are not among the machines.
+func attachedGroups(st *api.Status, machines []api.MachineStatus) (out []api.MachineStatus) {
+	for _, g := range st.Groups {
+		listed := slices.ContainsFunc(machines, func(m api.MachineStatus) bool { return m.GroupID == g.ID })
+		if listed || len(g.Volumes) == 0 || g.Recovery.State == api.RecoveryNotNeeded {
+			continue
+		}
+
+		m := api.MachineStatus{Name: g.Title(), GroupID: g.ID, State: stateOf(g), Recovery: g.Recovery}
+		m.Live.Gateway = st.Node
+		if g.Gateway != nil {
+			m.Live.Gateway = g.Gateway.Name
+		}
+
+		_, entry := api.PlanOf(st.Plans, g.ID)
+		m.LastDrill, m.Drilled = entry.LastDrill, entry.Drilled
+		out = append(out, m)
+	}
+	return out
+}
+
+// stateOf returns the state that a group of attached volumes would have as a machine.
+func stateOf(g api.Group) api.MachineState {
+	switch r := g.Recovery; {
+	case g.Elsewhere != nil && g.Elsewhere.FailedOver:
+		return api.MachineFailedOver
+	case g.Elsewhere != nil:
+		return api.MachineMoved
+	case r.State == api.RecoveryBehind:
+		return api.MachineOverdue
+	case r.State == api.RecoveryUnprotected:
+		return api.MachineUnprotected
+	case r.AtRisk():
+		return api.MachineAtRisk
+	case r.State == api.RecoveryUnknown, r.State == "":
+		return api.MachineUnknown
+	}
+	return api.MachineProtected
 }
 
 // hostStorage returns the file systems that other hosts have reported.

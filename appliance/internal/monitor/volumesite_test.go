@@ -67,7 +67,7 @@ func TestCutoverOfPlannedVolumesLeadsToServingThem(t *testing.T) {
 	s.tick()
 
 	got := s.situation
-	if got.Label != "Serve the volumes" || got.Command != "weir failover kvm1/db kvm1/erp --serve" || strings.Contains(got.Text, "machine") {
+	if got.Label != "Serve the volumes" || got.Command != "weir migrate cutover kvm1/db" || strings.Contains(got.Text, "machine") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/plans/planmove"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -98,9 +99,10 @@ func TestFailoverOfASelection(t *testing.T) {
 	})
 
 	scenario(t, "after another host was moved", func(s *fakeSite) {
-		s.must(s.move(rpc.MovePrepare))
+		s.beginMove()
+		s.reportBoth(planmove.Verified)
 		s.db.Contact.State, s.web.Contact.State, s.disks = api.GatewayMoved, api.GatewayMoved, nil
-		s.must(s.move(rpc.MoveStart))
+		s.reportBoth(planmove.Ended)
 		s.finish(api.ResultPassed)
 		s.refuses("may already have started", s.failover)
 		s.addVM("gw2", "erp")

@@ -6,8 +6,8 @@
 // execute it. That node's loop keeps a worker for each of its unfinished runs, so a run resumes
 // after a crash in the same way as it starts.
 //
-// A planned move waits for its cutovers before it gets a worker. Either one gateway orders them
-// (movegateway.go), or the nodes do (movenode.go).
+// A planned move waits for its cutovers before it gets a worker. The nodes order them (movenode.go).
+// Attached volumes that are in no plan move with a temporary one (movevolumes.go).
 //
 // The stored members of a plan may be outdated. Service.view and Service.updatePlan compute them
 // from the cluster's groups.

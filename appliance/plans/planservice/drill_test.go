@@ -89,7 +89,7 @@ func TestSchedule(t *testing.T) {
 		"due":             func(*fakeSite) {},
 		"failed over":     func(s *fakeSite) { s.fence(s.db, s.db.Head) },
 		"another node":    func(s *fakeSite) { s.service.proc.CertName = "p2" },
-		"move is waiting": func(s *fakeSite) { s.must(s.move(rpc.MovePrepare)) },
+		"move is waiting": func(s *fakeSite) { s.beginMove() },
 		"another plan runs": func(s *fakeSite) {
 			s.addGroup("mail")
 			s.must(s.set("mail", "name: mail\non: kvm1\nsteps:\n  - - {group: gw/mail}\n"))

@@ -188,16 +188,6 @@ func (s *fakeSite) stop() error {
 	})
 }
 
-func (s *fakeSite) move(action string) error {
-	_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
-		Plan:    "shop",
-		Gateway: "gw",
-		Action:  action,
-		Disks:   []string{"db", "web"},
-	})
-	return err
-}
-
 func (s *fakeSite) plan() *plan {
 	p, err := s.service.store.get(s.t.Context(), "shop")
 	s.must(err)

@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/shell"
 )
 
 // moveDraft is the run that would serve a request for a planned move. It continues the plan's
@@ -22,8 +21,6 @@ type moveDraft struct {
 	selected map[string]bool // group IDs
 	added    map[string]bool // the selected groups that are still at home
 }
-
-func moveCommand(plan string) string { return "weir migrate cutover --plan " + shell.Word(plan) }
 
 // leftHome also counts a machine that a gateway at the standby site has adopted.
 func leftHome(g *rpc.GroupStatus) bool {

@@ -12,12 +12,13 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
+	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/plans/planmove"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// CutoverPlan implements admin.PlanCutovers at a node. The gateways learn of the move from MovesOf,
+// CutoverPlan implements admin.PlanCutovers. The gateways learn of the move from MovesOf,
 // and it continues if ctx ends.
 func (s *Service) CutoverPlan(ctx context.Context, in api.PlanCutoverRequest, report func(api.Progress)) (api.Run, error) {
 	_, groups, err := s.viewOne(ctx, in.Plan)
@@ -75,9 +76,6 @@ func (s *Service) beginMove(ctx context.Context, p *plan, groups groupSet, in ap
 	}
 	if err := d.skip(in.Skip, groups); err != nil {
 		return nil, err
-	}
-	if d.last != nil && d.last.State == api.RunWaiting { // its gateway may be about to fence groups
-		return nil, api.Advise(busy(d.last), "%s", api.Steps(api.Step("to finish it, repeat the command at the gateway that has started it", moveCommand(d.Plan)), stopAdvice(d.last)))
 	}
 	if d.Cutover, err = s.planCutovers(ctx, p, groups, d); err != nil {
 		return nil, err
@@ -167,6 +165,19 @@ func (s *Service) MovesOf(gateway string) (names []string) {
 	return names
 }
 
+// MovePlan implements raftstore.PlanMover.
+func (s *Service) MovePlan(ctx context.Context, in *rpc.MovePlanRequest) (*rpc.MovePlanReply, error) {
+	if in.GetAction() != rpc.MoveExchange {
+		return nil, fmt.Errorf("%w: a planned move is started on a provider node", rpc.ErrBadRequest)
+	}
+
+	orders, err := s.exchangeMove(ctx, in)
+	if err != nil {
+		return nil, apierr.ToRPC(err)
+	}
+	return &rpc.MovePlanReply{Orders: orders}, nil
+}
+
 // exchangeMove records a gateway's report, and returns its orders. Any node can do that.
 func (s *Service) exchangeMove(ctx context.Context, in *rpc.MovePlanRequest) ([]byte, error) {
 	var report planmove.Report
@@ -201,6 +212,10 @@ func (s *Service) exchangeMove(ctx context.Context, in *rpc.MovePlanRequest) ([]
 func (s *Service) watchMoves(ctx context.Context) {
 	all, _ := s.store.cached()
 	for _, p := range all {
+		if p.Temporary && p.Node == s.node() && p.idleFor(s.proc.Clock.Now()) > temporaryGrace {
+			s.dropTemporary(ctx, p.name())
+		}
+
 		r := cuttingOver(p)
 		if r == nil || r.Node != s.node() || s.proc.Phase() != api.HealthOK {
 			continue

@@ -69,16 +69,6 @@ func TestMoveAtNode(t *testing.T) {
 			s.t.Error(s.plan().runs[0].Cutover)
 		}
 
-		s.refuses("has not finished", func() error {
-			_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
-				Plan:    "shop",
-				Gateway: "gw",
-				Hosts:   "gw",
-				Action:  rpc.MoveCancel,
-			})
-			return err
-		})
-
 		s.must(s.moveAtNode())
 	})
 

@@ -208,6 +208,10 @@ func machineOf(r *runRecord, groupID string) *api.RunMachine {
 
 // SetPlan implements admin.Plans.
 func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api.PlanStatus, error) {
+	return s.setPlan(ctx, name, in, false)
+}
+
+func (s *Service) setPlan(ctx context.Context, name string, in api.PlanSet, temporary bool) (api.PlanStatus, error) {
 	s.setting.Lock()
 	defer s.setting.Unlock()
 
@@ -224,6 +228,7 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 		return api.PlanStatus{}, err
 	}
 
+	next.Temporary = temporary
 	next.Basis = s.basis(ctx, &next, groups, nicCache{})
 	if next.Readiness, err = s.checkReadiness(ctx, &next, groups); err != nil {
 		return api.PlanStatus{}, err

@@ -37,6 +37,8 @@ type planRecord struct {
 	ExcludedIDs map[string]string `json:"excluded_ids,omitempty"` // by the name in Plan.Exclude
 	Basis       string            `json:"basis,omitempty"`        // the result of Service.basis for Readiness
 
+	Temporary bool `json:"temporary,omitempty"` // CutoverVolumes has set it, and it ends with its move
+
 	retired []string // IDs of the named groups that resolve has found to be retired
 }
 
@@ -59,7 +61,7 @@ type runRecord struct {
 	Dir         string            `json:"dir,omitempty"`
 	Restarted   []string          `json:"restarted,omitempty"` // IDs of the groups whose machines had run before, and keep their definitions
 
-	Cutover *planmove.Record `json:"cutover,omitempty"` // of a move that was started at a node
+	Cutover *planmove.Record `json:"cutover,omitempty"` // of a move
 }
 
 func (r *runRecord) unfinished() bool { return r.State != api.RunDone }

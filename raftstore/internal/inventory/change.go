@@ -50,7 +50,11 @@ func change(s *meta.State, g meta.Group, next *rpc.MachineRecord, keepFormer boo
 	if next.Home == nil {
 		next.Home = &rpc.MachineHome{Gateway: g.GatewayName}
 	}
-	if was := old.GetLive(); keepFormer && !SamePlace(was, next.Live) && (len(was.GetDisks()) > 0 || was.GetClone() != "") {
+
+	// The disks of a place that has become the home are the volumes, and no outdated copy.
+	was := old.GetLive()
+	isHome := next.Live == nil && was.GetGateway() != "" && was.GetGateway() == next.Home.GetGateway()
+	if keepFormer && !isHome && !SamePlace(was, next.Live) && (len(was.GetDisks()) > 0 || was.GetClone() != "") {
 		next.Former = append(next.Former, was)
 	}
 

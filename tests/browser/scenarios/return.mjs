@@ -21,7 +21,7 @@ await scenario(async () => {
     await press(home, "Start migration");
     await home.locator("#cut").fill(group);
     await press(home, "Cut over");
-    await sees(home, "#after-move", `weir failover gw1/${group} --serve`);
+    await sees(home, "#after-move", `weir migrate cutover gw1/${group}`);
   };
 
   await step("the command of a cutover's page serves the volume", home, async () => {
@@ -29,7 +29,7 @@ await scenario(async () => {
     await firstLogin(home, facts.homeSetup);
     for (const volume in patterns) await advance(facts.home, volume);
     await cutOver("web");
-    await followAdvice("--serve");
+    await followAdvice("migrate cutover");
     await followAdvice("--replace");
     await followAdvice("access show web");
     await advance(facts.standby, "web");

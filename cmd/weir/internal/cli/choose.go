@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,7 +29,7 @@ func (in *invocation) choose() (Service, error) {
 	case path == "failback":
 		return in.chooseForFailback(), nil
 	case path == "migrate cutover" && in.given("plan"):
-		return in.chooseForPlan()
+		in.target = TheNode
 	case path == "migrate domain" && in.given("failover", "clone"):
 		return in.node(), nil
 	case path == "migrate domain", path == "migrate status":
@@ -278,30 +277,6 @@ func (in *invocation) failsBackDirectly(ctx context.Context, d *client.Client) (
 func awaitsMachines(ctx context.Context, d *client.Client) (bool, error) {
 	runs, err := client.Do(ctx, d, calls.ListFailbackRuns, calls.None{})
 	return slices.ContainsFunc(runs.Items, func(r api.FailbackRun) bool { return r.Ended.IsZero() }), err
-}
-
-// chooseForPlan returns the service for a planned move. A gateway cannot list the plans of its
-// cluster, so on a host with both roles, a plan of the node may have a namesake at the other site.
-func (in *invocation) chooseForPlan() (Service, error) {
-	if !in.hasBothRoles() {
-		return in.node(), nil
-	}
-
-	hasPlan, err := in.answers(in.node(), func(ctx context.Context, d *client.Client) (bool, error) {
-		_, err := client.Do(ctx, d, calls.GetPlan, calls.OfPlan{Plan: in.flag("plan")})
-		if errors.Is(err, api.ErrNotFound) {
-			return false, nil
-		}
-		return err == nil, err
-	})
-	if !hasPlan && err == nil {
-		return in.source(), nil
-	}
-
-	return Service{}, api.WithAdvice(
-		fmt.Errorf("%w: this computer is both a source host and a standby host, so machines can move in either direction", api.ErrInvalid),
-		api.Step("to move the other site's machines here, run", in.at(in.node())),
-		api.Step("to move this host's machines away, run", in.at(in.source())))
 }
 
 // chooseForRestore returns the gateway in whose cluster the group of --from is.

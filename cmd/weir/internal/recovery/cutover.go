@@ -17,16 +17,18 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "cutover [GROUP]",
-		Short: "Fence the group at the source, and release its disks to the destination",
-		Args:  cobra.MaximumNArgs(1),
-		Example: "  weir migrate cutover shop\n" +
+		Short: "Move the volumes of a gateway, a group or a plan to the destination",
+		Long: "On a node, GROUP may be the name of a gateway, which stands for all its attached volumes, and the command ends with the\n" +
+			"volumes served at the node's site. On a gateway, it fences the group, and releases its standby disks.",
+		Args: cobra.MaximumNArgs(1),
+		Example: "  weir migrate cutover gw1\n" +
+			"  weir migrate cutover shop\n" +
 			"  weir migrate cutover --plan shop",
 		Annotations: cli.Properties{
 			Target: cli.TheGateway,
-			AfterInterrupt: api.Step("A cutover that had not fenced the source is rolled back. Otherwise the gateway finishes it. To see which, run",
-				"weir migrate status SUBJECT"),
-			AfterPlanInterrupt: "A planned move that a node has started continues. A gateway finishes its move once a group " +
-				"is fenced, and otherwise rolls it back. To follow or finish the move, repeat the command.",
+			AfterInterrupt: api.Step("A move at a node continues, and the same command follows it. At a gateway, a cutover that had not "+
+				"fenced the source is rolled back, and otherwise finished. To see which, run", "weir migrate status SUBJECT"),
+			AfterPlanInterrupt: "A planned move continues. To follow or finish it, repeat the command.",
 		}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Migration, error) {
 			group, err := lookup.Group(c, d, args)

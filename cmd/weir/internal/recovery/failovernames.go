@@ -133,7 +133,7 @@ func resolveNames(st api.Status, args []string, serve bool) (out failoverNames, 
 // need the disks of their cutover. If it would serve nothing else, the node's refusal names them.
 func cutOverNotes(st api.Status, args []string, names failoverNames) (notes []string) {
 	for _, gateway := range args {
-		var groups, volumes []string
+		var commands, volumes []string
 		servesOthers := false
 		for _, g := range selectedAtNode(st, gateway) {
 			e := g.Elsewhere
@@ -143,15 +143,15 @@ func cutOverNotes(st api.Status, args []string, names failoverNames) (notes []st
 			case !isCutOver || isNamed:
 				servesOthers = servesOthers || (g.Attached() && len(g.Volumes) > 0)
 			case e.Servable() && !g.Gateway.Retired:
-				groups = append(groups, g.FullName())
+				commands = append(commands, api.MoveCommand(g.FullName()))
 				volumes = append(volumes, g.Volumes...)
 			}
 		}
 
-		if len(groups) > 0 && servesOthers {
+		if len(commands) > 0 && servesOthers {
 			text := "volumes that were cut over are served only if you name their group, so this command leaves out " +
 				api.ShortList(volumes, 8) + "; to serve those too, run"
-			notes = append(notes, api.Step(text, "weir failover "+shell.Join(groups...)+" --serve"))
+			notes = append(notes, api.Step(text, commands...))
 		}
 	}
 	return notes

@@ -56,7 +56,7 @@ func TestServingAGatewayNamesWhatItLeavesOut(t *testing.T) {
 	for args, want := range map[string]bool{"gw1": true, "gw1 ds": false, "gw1 gw1/main": false, "www": false} {
 		names, err := resolveNames(st, strings.Fields(args), true)
 		notes := strings.Join(names.notes, "\n")
-		named := strings.Contains(notes, "leaves out ds") && strings.Contains(notes, "weir failover gw1/main --serve")
+		named := strings.Contains(notes, "leaves out ds") && strings.Contains(notes, "weir migrate cutover gw1/main")
 		if err != nil || named != want {
 			t.Errorf("%s: %q, %v", args, notes, err)
 		}

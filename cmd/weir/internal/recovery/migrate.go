@@ -23,8 +23,9 @@ func MigrateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
 		Short: "Move volumes or machines to their standby disks without losing data",
-		Long: "A migration moves the volumes of a group from this gateway to their standby disks. First give each volume a\n" +
-			"standby disk: weir disk add VOLUME raw /path/to/disk.img. Then use:\n\n" +
+		Long: "To move all attached volumes of a gateway, run cutover with the gateway's name on the node that has their standby\n" +
+			"disks. That site then serves the volumes, and finish makes it their home.\n\n" +
+			"On a gateway, these commands move one group to its standby disks, for a machine that runs on the disks:\n\n" +
 			"  start     checks that every volume has a usable standby disk; with --instant, that a node can serve the volumes\n" +
 			"  status    shows the time left for the first sync, and then how long a cutover would pause writes\n" +
 			"  cutover   sends the backlog, throttling hosts if necessary; runs the hook quiesce, pauses writes, sends the\n" +
@@ -32,13 +33,12 @@ func MigrateCommand() *cobra.Command {
 			"            the hook start. After --instant, the machine starts on a clone, which fills its disks in the background\n" +
 			"  abort     cancels the migration; the standby disks are still updated\n" +
 			"  close     after the cutover, ends the alert that nothing protects the data\n\n" +
-			"After the cutover, weir failover VOLUME --serve on the destination's node serves the volumes there, protected again.\n\n" +
 			"The hooks quiesce, resume and start are programs in DATA/hooks on the gateway, or in DATA/hooks/groups/GROUP for groups\n" +
 			"other than main. If a cutover fails or is interrupted before the source is fenced, it is rolled back and the source\n" +
 			"keeps running. After that point, repeat the command to finish it. Repeating a finished cutover prints its result.",
-		Example: "  weir migrate start shop --wait\n" +
-			"  weir migrate status shop\n" +
-			"  weir migrate cutover shop",
+		Example: "  weir migrate cutover gw1\n" +
+			"  weir migrate finish gw1\n" +
+			"  weir migrate start shop --wait",
 	}
 
 	r.AddFlags(c)
@@ -62,7 +62,8 @@ func MigrateCommand() *cobra.Command {
 			Example:     "  weir migrate close shop",
 			Annotations: cli.Properties{Target: cli.TheGateway}.Annotations(),
 		}),
-		withPlanCutover(r, cutoverCommand(r)),
+		withPlanCutover(r, withVolumeMove(r, cutoverCommand(r))),
+		finishCommand(r),
 		domainCommand(r),
 	)
 

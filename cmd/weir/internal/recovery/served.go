@@ -35,6 +35,17 @@ func showServed(p *output.Printer, list []api.Failover) {
 	if slices.ContainsFunc(list, func(f api.Failover) bool { return !wasCutOver(f) }) {
 		showSecretSteps(p, groups)
 	}
+
+	var finish []string
+	for _, f := range list {
+		home, _, _ := strings.Cut(f.Served.Home, "/")
+		if command := api.FinishCommand(home); wasCutOver(f) && !slices.Contains(finish, command) {
+			finish = append(finish, command)
+		}
+	}
+	if len(finish) > 0 {
+		render.Advice(p, "", api.Step("to keep the volumes here for good, run", finish...))
+	}
 	render.Advice(p, "", api.Step("to bring the volumes home later, run", failbackCommands(groups)...))
 }
 
@@ -66,7 +77,7 @@ func showServedWarnings(p *output.Printer, groups ...api.Served) {
 
 // showHostSteps refers to the commands that move each host to the gateway that serves its volumes.
 func showHostSteps(p *output.Printer, groups []api.Served) {
-	p.Line("The volumes are protected again, and have the same target names, WWNs, access rules and secrets as at home.")
+	p.Line("The volumes get recovery points again, and have the same target names, WWNs, access rules and secrets as at home.")
 	p.Line("Each host must remove its old attachment first. A reboot is not enough, because it would log in there again.")
 
 	forEachGateway(groups, func(gateway string, volumes []api.ServedVolume) {

@@ -55,7 +55,9 @@ func reminderAdvice(s api.Status) string {
 			continue
 		}
 		for _, problem := range g.Recovery.Problems {
-			if problem.Severity == api.SeverityNotice {
+			// The alert for a group on one computer fires only later.
+			isAlone := g.Recovery.OneComputer && problem.Rule == api.RuleUnprotected && problem.Severity == api.SeverityWarning
+			if problem.Severity == api.SeverityNotice || isAlone {
 				all = append(all, problem.Action)
 			}
 		}

@@ -71,6 +71,6 @@ func TestEveryCutoverHasItsCommand(t *testing.T) {
 	}
 
 	for _, text := range []string{piped(s), onScreen(s, 80, 24)} {
-		expectCounts(t, text, map[string]int{"run on p1": 1, "gw1/a --serve": 1, "gw1/b --serve": 1, "gw1/c --serve": 1})
+		expectCounts(t, text, map[string]int{"run on p1": 1, "cutover gw1/a": 1, "cutover gw1/b": 1, "cutover gw1/c": 1})
 	}
 }

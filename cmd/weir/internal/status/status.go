@@ -114,6 +114,10 @@ func showStatus(p *output.Printer, s api.Status) {
 		}
 	}
 
+	if text := s.OneComputerText(); text != "" {
+		p.Line("  %s", text)
+	}
+
 	render.Advice(p, "  ", reminderAdvice(s))
 	showCutOver(p, s, others)
 	for _, l := range operationLines(s, math.MaxInt) {

@@ -1,0 +1,282 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/noreturn"
+	"github.com/weirstor/weir/appliance/failover/serveorder"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// finishing is one attempt to finish the move of a gateway's volumes.
+type finishing struct {
+	*Coordinator
+	site   standbySite
+	groups []*rpc.GroupStatus // those that are served for the gateway; the failed-over ones last
+	result api.FinishedMove
+}
+
+// FinishMove implements admin.Failovers. It stores no progress. A group's record is all that links it
+// to its former home, so it changes last, and a repeated call finds the work that is left.
+func (s *Coordinator) FinishMove(ctx context.Context, gateway string, report func(api.Progress)) (api.FinishedMove, error) {
+	if s.proc.Role != api.RoleProvider {
+		return api.FinishedMove{}, api.Advise(fmt.Errorf("%w: a move is finished at its destination", api.ErrUnsupported), "run the command on a provider node")
+	}
+
+	f := &finishing{Coordinator: s, result: api.FinishedMove{Gateway: gateway}}
+	if err := f.findGroups(ctx); err != nil || len(f.groups) == 0 {
+		return f.result, err
+	}
+
+	// No failback and no further failover may begin until the records have changed.
+	for _, g := range f.groups {
+		id := describe.UUID(g.GetGroup())
+		gated, end, err := s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: id})
+		if err != nil {
+			return f.result, err
+		}
+		defer end()
+		ctx = gated
+
+		if err := s.gate.Check(gate.Op{Kind: gate.StartAtStandby, Subject: id}); err != nil {
+			return f.result, err
+		}
+	}
+
+	report(api.Progress{What: "checking the destination"})
+	if err := f.forEach(ctx, f.checkServed); err != nil {
+		return f.result, err
+	}
+	if err := noreturn.Pass(ctx); err != nil {
+		return f.result, err
+	}
+
+	// The former home can be asked only while it has its rights.
+	report(api.Progress{What: "asking gateway " + gateway})
+	if err := f.releaseCopies(ctx); err != nil {
+		return f.result, err
+	}
+	if err := f.endRights(ctx); err != nil {
+		return f.result, err
+	}
+
+	for _, g := range f.groups {
+		if err := f.settle(ctx, g); err != nil {
+			return f.result, err
+		}
+	}
+	return f.result, nil
+}
+
+// findGroups finds no group, and returns no error, if the move is already finished.
+func (f *finishing) findGroups(ctx context.Context) (err error) {
+	if f.site, err = readSite(ctx, f.proc, f.cluster, f.clones); err != nil {
+		return err
+	}
+
+	gateway := f.result.Gateway
+	var failedOver []*rpc.GroupStatus
+	for _, g := range f.site.all {
+		switch {
+		case !describe.Served(g) || g.GetMachine().GetKind() != "" || describe.HomeGateway(g) != gateway:
+		case describe.AwayAfterFailover(g.GetMachine()):
+			failedOver = append(failedOver, g)
+		default:
+			f.groups = append(f.groups, g)
+		}
+	}
+
+	f.groups = append(f.groups, failedOver...)
+	f.result.Revoked = f.cluster.Contact(gateway) == contact.Revoked
+	if len(f.groups) == 0 && !f.result.Revoked {
+		return api.WithAdvice(fmt.Errorf("%w: this site serves no volumes whose home is gateway %.64q, so there is no move to finish", api.ErrNotFound, gateway),
+			api.Step("to list the groups with their gateways", "weir group list"))
+	}
+	return nil
+}
+
+// forEach calls do for all groups concurrently, with the index of each.
+func (f *finishing) forEach(ctx context.Context, do func(ctx context.Context, i int) error) error {
+	errs := make([]error, len(f.groups))
+	daemon.InParallel(len(errs), func(i int) { errs[i] = do(ctx, i) })
+	return cmp.Or(errs...)
+}
+
+func groupID(g *rpc.GroupStatus) ident.GroupID {
+	id, _ := rpc.ToGroup(g.GetGroup()) // the cluster's IDs are valid
+	return id
+}
+
+// checkServed has the new home confirm that hosts can use a group there. Otherwise the former home
+// may have the best copy.
+func (f *finishing) checkServed(ctx context.Context, i int) error {
+	g := f.groups[i]
+	refuse := func(cause error) error {
+		return api.Advise(fmt.Errorf("%w: nothing was changed, because gateway %s does not confirm that it serves %s: %v",
+			api.ErrConflict, g.GetGatewayName(), describe.HomeName(g), cause), "repeat the command when that gateway serves the volumes")
+	}
+
+	if describe.GatewayGone(f.site.all, g.GetGatewayName()) {
+		return refuse(errors.New("it is stopped or unreachable"))
+	}
+
+	in := serveorder.Request{Action: serveorder.Follow, Group: groupID(g), Since: g.GetMachine().GetLive().GetSince()}
+	switch reply, err := f.cluster.Ask(ctx, g.GetGatewayName(), in); {
+	case errors.Is(err, api.ErrUnavailable):
+		return err
+	case err != nil:
+		return refuse(err)
+	case reply.Served == nil:
+		return refuse(errors.New("it is still opening the group"))
+	}
+	return nil
+}
+
+// releaseCopies has the former home set its copies aside, and finds out whether it has anything else.
+func (f *finishing) releaseCopies(ctx context.Context) error {
+	gateway := f.result.Gateway
+	if state := f.cluster.Contact(gateway); state != contact.Online && state != contact.Unknown {
+		f.noteUnreachable()
+		return nil
+	}
+
+	replies, refusals := make([]serveorder.Reply, len(f.groups)), make([]error, len(f.groups))
+	err := f.forEach(ctx, func(ctx context.Context, i int) error {
+		replies[i], refusals[i] = f.cluster.Ask(ctx, gateway, serveorder.Request{Action: serveorder.Release, Group: groupID(f.groups[i])})
+		if errors.Is(refusals[i], errNoReply) || errors.Is(refusals[i], api.ErrUnavailable) {
+			return refusals[i]
+		}
+		return ctx.Err()
+	})
+	if errors.Is(err, errNoReply) {
+		f.noteUnreachable()
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	for i, g := range f.groups {
+		f.result.Leftovers = append(f.result.Leftovers, replies[i].Leftovers...)
+		if refusals[i] != nil {
+			f.noteCopy(g, refusals[i].Error())
+		} else if len(replies[i].Leftovers) == 0 {
+			f.note(api.Step("An earlier command has deleted group "+describe.HomeGroup(g)+" at "+gateway+". To find its files, run on "+gateway, "weir events"))
+		}
+	}
+
+	switch reply, err := f.cluster.Ask(ctx, gateway, serveorder.Request{Action: serveorder.List}); {
+	case errors.Is(err, api.ErrUnavailable), ctx.Err() != nil:
+		return cmp.Or(err, ctx.Err())
+	case err != nil:
+		f.result.Remains = "it has not listed its groups: " + err.Error()
+	case len(reply.Groups) > 0:
+		f.result.Remains = "it still has " + api.ShortList(reply.Groups, describe.NamesMax)
+	}
+	return nil
+}
+
+func (f *finishing) note(text string) { f.result.Notes = append(f.result.Notes, text) }
+
+// noteCopy reports a copy that the former home keeps as a read-only group.
+func (f *finishing) noteCopy(g *rpc.GroupStatus, reason string) {
+	gateway, name := f.result.Gateway, describe.HomeGroup(g)
+	f.note(api.Step(fmt.Sprintf("Gateway %s keeps its copy of group %s: %s. When you need nothing from it, run on %[1]s", gateway, name, reason),
+		"weir group delete "+shell.Word(name)))
+}
+
+// noteUnreachable reports the copies of a gateway that cannot be asked. A gateway knows of its own
+// cutovers, but it learns of a failover only from the cluster, and would keep accepting writes.
+func (f *finishing) noteUnreachable() {
+	for _, g := range f.groups {
+		reason := "it does not answer"
+		if describe.AwayAfterFailover(g.GetMachine()) {
+			reason += ", and may have writes or volumes that were never sent"
+			f.result.Remains = "it may not know of the failover yet, and must be able to learn of it"
+		}
+		f.noteCopy(g, reason)
+	}
+}
+
+// endRights takes the groups from the former home for good, and revokes it if nothing needs it.
+func (f *finishing) endRights(ctx context.Context) error {
+	gateway := f.result.Gateway
+	for _, g := range f.groups {
+		if err := f.cluster.Withdraw(ctx, groupID(g), gateway); err != nil {
+			return err
+		}
+	}
+
+	if f.result.Revoked {
+		f.result.Remains = ""
+		return nil
+	}
+	if f.result.Remains = cmp.Or(f.result.Remains, f.otherUse()); f.result.Remains != "" {
+		return nil
+	}
+
+	if err := f.cluster.Revoke(ctx, gateway); err != nil {
+		return err
+	}
+	f.result.Revoked = true
+	f.proc.Event("warning", "certificate.revoked", "the certificates of "+gateway+" were revoked, because all its volumes have moved")
+	return nil
+}
+
+// otherUse returns what else the cluster needs the former home for, or "".
+func (f *finishing) otherUse() string {
+	gateway := f.result.Gateway
+	if slices.Contains(f.site.gateways, gateway) {
+		return "it is a gateway of the standby site"
+	}
+
+	for _, g := range f.site.all {
+		belongs := describe.HomeGateway(g) == gateway || g.GetGatewayName() == gateway
+		deleted := g.GetContact().GetPolicy().GetRetired() && !describe.Away(g)
+		inUse := len(g.GetVolumes()) > 0 && !deleted && !describe.Retired(g)
+		if belongs && inUse && !slices.Contains(f.groups, g) {
+			return "it still has " + describe.HomeGroup(g)
+		}
+	}
+	return ""
+}
+
+// settle records the gateway that serves a group as its home.
+func (f *finishing) settle(ctx context.Context, g *rpc.GroupStatus) error {
+	_, err := f.cluster.ChangeMachine(ctx, groupID(g), func(m *rpc.MachineRecord) error {
+		if m.GetLive() == nil && m.GetHome().GetGateway() == g.GetGatewayName() { // a reply was lost
+			return nil
+		}
+		if m.GetLive().GetSince() != g.GetMachine().GetLive().GetSince() {
+			return fmt.Errorf("%w: %s has left gateway %s in the meantime", api.ErrConflict, describe.HomeName(g), g.GetGatewayName())
+		}
+
+		m.Live = nil
+		m.Home = &rpc.MachineHome{Gateway: g.GetGatewayName(), Group: g.GetName()}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	done := api.FinishedGroup{
+		ID:      describe.UUID(g.GetGroup()),
+		Name:    describe.GroupName(g),
+		Former:  describe.HomeName(g),
+		Volumes: volumeNames(g),
+	}
+	f.result.Groups = append(f.result.Groups, done)
+	f.proc.Event("info", "move.finished", fmt.Sprintf("gateway %s is now the home of the volumes of %s", g.GetGatewayName(), done.Former))
+	return nil
+}

@@ -1,0 +1,169 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// withVolumeMove makes weir migrate cutover move and serve volumes, unless a gateway that is their
+// home answers it.
+func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
+	atGateway := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := lookup.NamedGroup(c, args)
+		if err != nil {
+			return err
+		}
+
+		var st api.Status
+		if err := r.Do(func(d *client.Client) (err error) {
+			st, err = d.Status(c.Context())
+			return err
+		}); err != nil {
+			return err
+		}
+
+		isHome := name == "" || slices.ContainsFunc(lookup.GroupsNamed(st, name), func(g api.Group) bool {
+			handsOver := slices.Contains([]string{"following", "cutover", "fenced"}, g.Migration)
+			return g.ServedFor == "" || handsOver
+		})
+		switch {
+		case st.Role == api.RoleProvider && name == "":
+			return fmt.Errorf("%w: name the gateway whose volumes move, or one of its groups", exit.ErrUsage)
+		case st.Role == api.RoleProvider:
+		case st.Role == api.RoleGateway && !isHome && name == st.Node:
+			return api.WithAdvice(fmt.Errorf("%w: the destination moves the volumes of a gateway", api.ErrUnsupported),
+				api.Step("run on the node that has the standby disks", api.MoveCommand(name)))
+		case isHome || !r.UseNode():
+			return atGateway(c, args)
+		}
+
+		return cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Move, error) {
+			return followMove(c, r, d, calls.CutoverVolumes, name)
+		}, showMove)(c, args)
+	}
+	return c
+}
+
+func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[calls.With[api.MoveRequest], Out], name string) (Out, error) {
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	defer b.Close()
+	return client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: api.MoveRequest{Name: name}}, b.Report)
+}
+
+func showMove(p *output.Printer, m api.Move) {
+	showServed(p, m.Groups)
+	for _, note := range m.Notes {
+		render.Advice(p, "", note)
+	}
+}
+
+func finishCommand(r *cli.Remote) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{
+		Use:   "finish GATEWAY",
+		Short: "Make this site the home of the volumes that have moved here from a gateway",
+		Args:  cobra.ExactArgs(1),
+		Long: "Run this on a provider node, after a cutover or a failover, when the volumes will not return. The old gateway loses its\n" +
+			"rights to them, and is revoked if it has nothing else. No data is deleted: the command lists what you can delete there.",
+		Example:           "  weir migrate finish gw1",
+		ValidArgsFunction: cli.Complete(cli.FreeText),
+		Annotations: cli.Properties{
+			Target:         cli.TheNode,
+			AfterInterrupt: "The volumes are still served. To finish the move, repeat the command.",
+		}.Annotations(),
+	}
+
+	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.FinishedMove, error) {
+		if !yes && !cli.Confirmed(c, "The volumes of "+args[0]+" will stay at this site, and cannot be failed back. Finish the move?") {
+			return api.FinishedMove{}, errors.New("the move was not finished")
+		}
+
+		done, err := followMove(c, r, d, calls.FinishMove, args[0])
+		if err != nil {
+			return done, err
+		}
+
+		st, _ := d.Status(c.Context()) // the move is finished even without this advice
+		done.Notes = append(done.Notes, adviceAfterFinish(st, done)...)
+		return done, nil
+	}, showFinished)
+
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+// adviceAfterFinish returns what remains to be done at the new home.
+func adviceAfterFinish(st api.Status, done api.FinishedMove) (notes []string) {
+	alone := false
+	for _, g := range done.Groups {
+		seen, _ := st.Group(g.ID) // nothing is advised for an unknown group
+		alone = alone || seen.Recovery.OneComputer
+
+		plan, _ := api.PlanOf(st.Plans, g.ID)
+		note := api.Step("Plan "+plan+" would serve the volumes where they already are. Remove them from it, or delete it", "weir recovery delete "+shell.Word(plan))
+		if plan != "" && !slices.Contains(notes, note) {
+			notes = append(notes, note)
+		}
+	}
+
+	if alone {
+		notes = append(notes, "One computer has all current copies of these volumes, so keep the old disks until another site protects the volumes.",
+			api.OneComputerAdvice)
+	}
+	return notes
+}
+
+func showFinished(p *output.Printer, done api.FinishedMove) {
+	if len(done.Groups) == 0 {
+		p.Line("No volumes of gateway %s are waiting for the end of their move.", done.Gateway)
+	} else {
+		p.Row("GROUP", "WAS", "VOLUMES")
+	}
+	for _, g := range done.Groups {
+		p.Row(g.Name, g.Former, strings.Join(g.Volumes, ", "))
+	}
+
+	p.Line("")
+	if done.Revoked {
+		p.Line("The move is finished, and gateway %s is revoked.", done.Gateway)
+	} else {
+		p.Line("The move is finished. Gateway %s has no right to these groups any more.", done.Gateway)
+		render.Advice(p, "", api.Step("It is not revoked, because "+done.Remains+". When it is retired, run", "weir cluster revoke "+shell.Word(done.Gateway)))
+	}
+
+	showLeftovers(p, done)
+	for _, note := range done.Notes {
+		render.Advice(p, "", note)
+	}
+}
+
+func showLeftovers(p *output.Printer, done api.FinishedMove) {
+	if len(done.Leftovers) == 0 {
+		return
+	}
+
+	var dirs []string
+	p.Line("These disks and directories on %s are outdated. Delete them, or keep the disks as seeds:", done.Gateway)
+	for _, left := range done.Leftovers {
+		p.Row("  volume "+left.Volume, left.Path)
+		dirs = append(dirs, left.Directory)
+	}
+	for _, dir := range slices.Compact(dirs) {
+		p.Row("  directory", dir)
+	}
+}
