@@ -26,6 +26,9 @@ var standardPorts = map[Protocol]int{ISCSI: 3260, NBD: 10809}
 // free one.
 const portsTried = 10
 
+// clonePort is the first port for the iSCSI target of a node. It follows those of the gateways.
+const clonePort = 3270
+
 // ForVolume returns the changes that let the gateway of this source host serve a new volume over a
 // protocol, and the gateway's data directory. With adopt, they also give it access to existing
 // disks. After a set-up without libvirt, no change is needed.
@@ -37,8 +40,12 @@ func ForVolume(ctx context.Context, protocol Protocol, adopt bool) (_ []Change, 
 	if p.node, err = loadSettings(service.Provider); err != nil {
 		return nil, "", err
 	}
-	if err := p.loadGateways(sourceHost); err != nil {
+	if err := p.loadGateways(ctx, sourceHost); err != nil {
 		return nil, "", err
+	}
+
+	if !p.gateway.exists && hasOwnVolumes(ctx, p.otherGateway.role) { // a finished move has made a standby host their home
+		p.gateway, p.otherGateway = p.otherGateway, p.gateway
 	}
 
 	g := p.gateway
@@ -130,8 +137,22 @@ func (p *planner) unusedAddress(protocol Protocol) string {
 		configured += "," + *p.otherGateway.address(protocol)
 	}
 
+	return firstFreeAddress(standardPorts[protocol], configured)
+}
+
+// serveClonesOverISCSI lets hosts rehearse a move on the node's clones. The volumes' access rules
+// apply there too, and a volume with a secret admits no other protocol.
+func (p *planner) serveClonesOverISCSI() {
+	if !p.node.has("serve_iscsi") {
+		p.node.set("serve_iscsi", scalar(firstFreeAddress(clonePort, "")))
+	}
+}
+
+// firstFreeAddress tries portsTried ports, except those in a list of configured addresses. It returns
+// config.Off if all are taken.
+func firstFreeAddress(port int, configured string) string {
 	for i := range portsTried {
-		address := fmt.Sprint(":", standardPorts[protocol]+i)
+		address := fmt.Sprint(":", port+i)
 		if strings.Contains(configured+",", address+",") {
 			continue
 		}

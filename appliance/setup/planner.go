@@ -39,6 +39,8 @@ type planner struct {
 	sockets       []string     // patterns of the sockets that QEMU must be able to use
 	sourceGateway service.Role // set only for a host with both roles
 	volumesOnly   bool         // libvirt is not installed
+	leavesOwnNode bool         // the gateway of a standby host gets a standby host of its own
+	rejoins       bool         // the revoked gateway of a source host becomes that of a standby host
 	changes       []Change
 }
 
@@ -64,7 +66,7 @@ func newPlanner(ctx context.Context, o Options, role hostRole) (*planner, error)
 	if p.node, err = loadSettings(service.Provider); err != nil {
 		return nil, err
 	}
-	if err := p.loadGateways(role); err != nil {
+	if err := p.loadGateways(ctx, role); err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(checkAddress(o.Address), checkConsoleHost(o.Console)); err != nil {
@@ -253,8 +255,10 @@ func (p *planner) start(ctx context.Context, s *settings) error {
 		}
 	} else if !s.stale && !changedSinceStart(s.role) {
 		return nil
-	} else if err := checkNoClients(ctx, s.role); err != nil {
-		return err
+	} else if !p.ReplaceStandby { // which announces the pause
+		if err := checkNoClients(ctx, s.role); err != nil {
+			return err
+		}
 	}
 
 	p.add(func(ctx context.Context) error {

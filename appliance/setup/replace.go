@@ -35,7 +35,11 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 		former = slices.DeleteFunc(former, func(a string) bool { return slices.Contains(t.Addresses, a) || slices.Contains(via, a) })
 	}
 
-	if address := g.firstAnswering(ctx, former); address != "" {
+	if p.leavesOwnNode {
+		if err := p.checkNodeUnused(ctx); err != nil {
+			return err
+		}
+	} else if address := g.firstAnswering(ctx, former); address != "" {
 		return api.Advise(fmt.Errorf("%w: the standby host of this gateway is not lost: it answers at %s; nothing was changed", api.ErrConflict, address),
 			"check that the token is meant for this computer. To give up that host and its recovery points, shut it down, and repeat the command")
 	}
@@ -54,19 +58,31 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 	g.set("providers", list(addresses...))
 	g.stale = true
 
-	p.add(func(ctx context.Context) error {
-		err := service.Run(ctx, "systemctl", "stop", g.role.Unit()) // it would store its addresses and certificate again
-		if err == nil && !restored {
-			err = g.exchangeCerts(t)
-		}
-		if err != nil {
+	if p.leavesOwnNode {
+		p.retireNode()
+	}
+
+	p.add(func(ctx context.Context) error { return p.changeCluster(ctx, t, addresses) },
+		"Stop %s, and give up the former standby host with its recovery points. Attached hosts pause. All data is then sent to %s.",
+		g.role.Unit(), addresses[0])
+	return nil
+}
+
+// changeCluster stops the gateway, and gives it the addresses of the token's cluster, and the
+// certificates that joinBeside has obtained there.
+func (p *planner) changeCluster(ctx context.Context, t enroll.Token, addresses []string) error {
+	g := p.gateway
+	if err := service.Run(ctx, "systemctl", "stop", g.role.Unit()); err != nil { // it would store its addresses and certificate again
+		return err
+	}
+	if !g.belongsTo(t) {
+		if err := g.exchangeCerts(t); err != nil {
 			return err
 		}
-		defer p.ActAsOwner(g.role.Data())()
-		return g.saveNodes(g.role.Data(), addresses)
-	}, "Stop %s, and give up the lost standby host with its recovery points. All data is then sent to %s.", g.role.Unit(), addresses[0])
+	}
 
-	return nil
+	defer p.ActAsOwner(g.role.Data())()
+	return g.saveNodes(g.role.Data(), addresses)
 }
 
 func (s *settings) belongsTo(t enroll.Token) bool {

@@ -17,7 +17,7 @@ const (
 
 // loadGateways chooses the gateway for a role. A host that gains a role keeps its present gateway
 // unchanged.
-func (p *planner) loadGateways(role hostRole) error {
+func (p *planner) loadGateways(ctx context.Context, role hostRole) error {
 	first, err := loadSettings(service.Gateway)
 	if err != nil {
 		return err
@@ -32,6 +32,10 @@ func (p *planner) loadGateways(role hostRole) error {
 	switch linked := service.SourceGateway(); {
 	case linked != "":
 		p.sourceGateway = linked
+	case role == sourceHost && p.ReplaceStandby && p.node.exists && sameCluster(first, p.node) && second.identity == nil:
+		p.leavesOwnNode = true
+	case role == standbyHost && !sameCluster(first, p.node) && second.identity == nil && isFormerHome(ctx, first.role):
+		p.rejoins = true
 	case sameCluster(second, p.node), role == standbyHost && !hasNode && first.identity != nil:
 		p.sourceGateway = service.Gateway
 	case second.identity != nil, role == sourceHost && p.node.exists:

@@ -46,7 +46,7 @@ type Options struct {
 	Link    string // IP or IP:PORT of a secondary's end of the mirror link
 
 	NBD            bool // the gateway of a standby host also serves NBD
-	ReplaceStandby bool // the standby host that the gateway has joined is lost
+	ReplaceStandby bool // the standby host that the gateway has joined is lost, or is this computer
 
 	// ActAsOwner makes the process the owner of a path until back is called.
 	ActAsOwner func(path string) (back func())
@@ -174,7 +174,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	}
 
 	node, gateway := p.node, p.gateway
-	if gateway.identity != nil && !sameCluster(node, gateway) {
+	if gateway.identity != nil && !sameCluster(node, gateway) && !p.rejoins {
 		return nil, api.Advise(otherCluster(gateway), "if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command",
 			gateway.role.Data(), gateway.role.ConfigFile())
 	}
@@ -211,7 +211,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 		return nil, err
 	}
 
-	if node.identity == nil || node.Bootstrap && gateway.exists && gateway.identity == nil { // the first set-up, which may have been interrupted
+	if node.identity == nil || node.Bootstrap && gateway.exists && (gateway.identity == nil || p.rejoins) { // the first set-up, which may have been interrupted
 		p.setStandbyDirectory()
 	}
 
@@ -223,6 +223,12 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 			}
 			return o.Join(ctx, gateway.certs(), t.Token, p.Name, []string{local})
 		}, "Join it as gateway %s, which serves volumes and protects machines after a failover.", p.Name)
+	}
+
+	if p.rejoins {
+		if err := p.rejoin(local); err != nil {
+			return nil, err
+		}
 	}
 
 	err = p.start(ctx, gateway)
@@ -351,6 +357,7 @@ func (p *planner) configureNode() error {
 		n.set("hypervisors", mapping(p.Name, mapping("libvirt", scalar(virt.SystemURI))))
 	}
 
+	p.serveClonesOverISCSI()
 	writable, err := p.standbyDirectories()
 	if err != nil {
 		return err

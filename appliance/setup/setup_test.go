@@ -49,7 +49,7 @@ func TestExistingNode(t *testing.T) {
 	if err := p.configureNode(); err == nil {
 		t.Error("a node that accepts any path gets more rights")
 	}
-	p.node = existing(t, service.Provider, "disk_places: /dev/vg0\nserve_nbd: 127.0.0.1:10810\nhypervisors: {kvm1: {libvirt: 'qemu:///system'}}")
+	p.node = existing(t, service.Provider, "disk_places: /dev/vg0\nserve_iscsi: off\nserve_nbd: 127.0.0.1:10810\nhypervisors: {kvm1: {libvirt: 'qemu:///system'}}")
 	if err := p.configureNode(); err != nil || strings.Join(p.node.changed, ";") != "disk_places: [/dev/vg0, /srv/weir-test-absent]" {
 		t.Errorf("changes %q: %v", p.node.changed, err)
 	}

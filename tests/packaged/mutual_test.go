@@ -15,7 +15,7 @@ func TestSitesProtectEachOther(t *testing.T) {
 	b.run("weir setup source --console "+joinToken.FindString(first), "https://10.1.0.2:8480/")
 	second := b.run("weir setup standby --console=dr.example", "https://dr.example:8479/", "https://dr.example:8478/")
 	last := a.run("weir setup source --console "+joinToken.FindString(second), "https://10.2.0.2:8478/")
-	a.expectPorts("*:3260", "*:8478", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
+	a.expectPorts("*:3260", "*:3270", "*:8478", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
 
 	a.run(regexp.MustCompile(`weir user add .*`).FindString(last)+" <<<'a long password'", "admin is admin")
 	token := regexp.MustCompile(`weir_\S+`).FindString(a.run("weir token create laptop --role viewer --service source"))
@@ -40,8 +40,7 @@ func TestSitesProtectEachOther(t *testing.T) {
 
 	a.await("weir protect list | grep ready")
 	b.run("weir recovery new site --set")
-	b.fails("weir migrate cutover --plan site", "either direction")
-	b.run("weir migrate cutover --plan site --service provider; virsh domstate p1-vm", "shut off")
+	b.run("weir migrate cutover --plan site; virsh domstate p1-vm", "shut off")
 	b.run("weir protect vm --all", "a recovery plan has defined it")
 	b.run("weir failback --plan site")
 	a.fails("weir failback --plan site", "add --yes")

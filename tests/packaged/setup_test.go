@@ -38,7 +38,7 @@ func TestSetUp(t *testing.T) {
 	source.run("weir status", "weir gw1 (gateway): ok")
 	source.fails(asNobody+"env HOME=/ weir status", "not authorized")
 	standby.run("weir status; weir protect list", "weir p1 (provider")
-	standby.expectPorts("*:3260", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
+	standby.expectPorts("*:3260", "*:3270", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
 	source.expectPorts("127.0.0.1:8480")
 
 	// This VM is created after the set-up, in a private directory, and is shut off.

@@ -78,7 +78,7 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.Atta
 	case nbd == "" && iscsi == "":
 		in.Steps = []api.AttachRecipe{{
 			ID:    "none",
-			On:    "No host can attach it yet. Restart a node with the setting serve_nbd, or a gateway with the setting nbd. The data is kept.",
+			On:    "No host can attach it yet. Restart a node with the setting serve_iscsi or serve_nbd, or a gateway with iscsi or nbd. The data is kept.",
 			Lines: []string{},
 		}}
 	case len(in.Steps) == 0:

@@ -63,7 +63,7 @@ func Command() *cobra.Command {
 
 	source.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which this host reaches the standby host (default: the address in the token)")
 	source.Flags().StringVar(&o.Link, "link", "", "for the secondary of a pair: `IP[:PORT]` of its end of the mirror link (default: the address from which it reaches the primary)")
-	source.Flags().BoolVar(&o.ReplaceStandby, "replace-standby", false, "give up a lost standby host, and send all data to that of TOKEN; protections and settings are kept")
+	source.Flags().BoolVar(&o.ReplaceStandby, "replace-standby", false, "give up a lost standby host, or the node of this computer after a finished move, and send all data to that of TOKEN; protections and settings are kept")
 
 	c := &cobra.Command{
 		Use:     "setup",
@@ -147,6 +147,11 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		}
 
 		showConsoles(p, c.CommandPath(), setup.SourceConsoles(c.Context()))
+		if o.ReplaceStandby && !setup.HasLibvirt() {
+			p.Line("This source host uses the new standby host. A volume has no recovery point until it is copied again. To see the progress:")
+			p.Line("  weir status")
+			return
+		}
 		if o.ReplaceStandby {
 			p.Line("This source host uses the new standby host. A machine has no recovery point until it is copied again. To see the progress:")
 			p.Line("  weir protect list")
