@@ -213,23 +213,36 @@ func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
 	return out, nil
 }
 
-// Holder describes for users the holder of a pin on p. It returns "" if p is not pinned.
-func (s *Pinner) Holder(ctx context.Context, p *rpc.PointInfo) (string, error) {
+// CheckUnpinned returns api.ErrConflict if p is pinned, and names all holders. name is the user's
+// name for p.
+func (s *Pinner) CheckUnpinned(ctx context.Context, p *rpc.PointInfo, name string) error {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {
-		return "", err
+		return apierr.FromCluster(err)
 	}
 
 	want, err := rpc.ToPoint(p.GetPoint())
 	if err != nil {
-		return "", err
+		return apierr.FromCluster(err)
 	}
 
+	var holders, readers []string
 	for _, x := range r.GetPins() {
-		if have, err := rpc.ToPoint(x.GetPoint()); err == nil && have == want {
-			return x.GetNote() + " of " + x.GetOwner(), nil
+		switch have, err := rpc.ToPoint(x.GetPoint()); {
+		case err != nil || have != want:
+		case strings.HasPrefix(x.GetNote(), readingNote):
+			readers = append(readers, x.GetOwner())
+		default:
+			holders = append(holders, x.GetNote()+" of "+x.GetOwner())
 		}
 	}
 
-	return "", nil
+	switch {
+	case len(holders) > 0:
+		return api.Advise(fmt.Errorf("%w: point %s is kept by %s", api.ErrConflict, name, strings.Join(holders, " and ")), "delete that first")
+	case len(readers) > 0:
+		return api.Advise(fmt.Errorf("%w: point %s is being read at %s, or was until a moment ago", api.ErrConflict, name, readers[0]),
+			"detach the hosts that use the point, let its exports and downloads end, and repeat the command")
+	}
+	return nil
 }

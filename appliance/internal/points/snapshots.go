@@ -43,7 +43,7 @@ type Groups interface {
 
 // Pinner protects recovery points from retention, and reports who holds a pin.
 type Pinner interface {
-	Holder(ctx context.Context, p *rpc.PointInfo) (string, error)
+	CheckUnpinned(ctx context.Context, p *rpc.PointInfo, name string) error
 	Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error)
 }
 
@@ -234,13 +234,7 @@ func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, api.TimeText(until)), "it can be deleted then")
 	}
 	s.readings.dropExported()
-	if who, err := s.pins.Holder(ctx, p.PointInfo); err != nil || who != "" {
-		if err != nil {
-			return apierr.FromCluster(err)
-		}
-		return api.Advise(fmt.Errorf("%w: point %s is kept by %s", api.ErrConflict, point, who), "delete that first")
-	}
-	return nil
+	return s.pins.CheckUnpinned(ctx, p.PointInfo, point)
 }
 
 // deletionCause says why a point is deleted.
