@@ -133,7 +133,7 @@ var callsWithoutCase = map[string]string{
 	"it creates something or is an action": "addAlertReceiver silenceAlerts createClone purgeGroup revokeCertificates " +
 		"createJoinToken addDisk requestFailback cancelFailback createGroup decideGroup startFailback startMigration " +
 		"createSnapshot exportSnapshot thinPoints restoreMachine retireMachine createMoment forcePair initPair removePair " +
-		"recoverSystem createToken createUser createVolume chooseDisk moveVolume",
+		"recoverSystem createToken createUser createVolume chooseDisk moveVolume cutoverVolumes finishMove",
 }
 
 func TestEveryCallWithSettingsHasACase(t *testing.T) {
