@@ -21,9 +21,9 @@ func TestVolumesLeaveAndReturn(t *testing.T) {
 
 	advice := newConsoles(t, ctx, map[string]*harness.Daemon{"p1": s.p1, "gw1": s.gw1, "gw2": s.gw2})
 	advice.servesFailovers()
-	advice.Alternative("weir failover gw1* --serve", "a button also serves volumes")
+	advice.Omit("weir failover gw1* --serve", "a button serves the volumes instead; TestTwoSites runs it")
 	advice.Alternative("weir migrate cutover gw1/*", "a button also serves volumes, and a cutover can be undone instead")
-	advice.Alternative("weir migrate finish gw1", "it excludes the failback")
+	advice.Omit("weir migrate finish gw1", "it excludes the failback; TestSiteMovesForGood runs it")
 	advice.Alternative("weir group takeover *", "it undoes a cutover")
 	advice.Alternative("weir failback gw1", "a button authorizes the failback")
 	advice.Omit("weir failover gw1", "it releases the disks without serving them; TestTwoSites runs it")
