@@ -107,7 +107,7 @@ func (s *twoSites) listAlternatives() {
 	s.advice.Alternative("weir group takeover *", "it undoes a cutover or a failover")
 	s.advice.Alternative("weir failover gw1* --serve", "the disks can also stay unserved")
 	s.advice.Alternative("weir migrate cutover gw1/*", "a cutover can also be undone")
-	s.advice.Alternative("weir migrate finish gw1", "it excludes the failback")
+	s.advice.Omit("weir migrate finish gw1", "it excludes the failback; TestMoveAndProtectAgain runs it")
 	s.advice.Alternative("weir migrate close *", "it leaves moved data unprotected")
 	s.advice.Alternative("weir group standby none *", "it leaves a group without standby disks")
 	s.advice.Alternative("weir failover gw1", "it releases the disks without serving them")
