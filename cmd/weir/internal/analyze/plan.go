@@ -27,7 +27,7 @@ func PlanCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan DISK... --link SPEED,... | plan --trace FILE --link SPEED,...",
 		Short: "Estimate the first copy, the space and the lag at several link speeds",
-		Args:  func(_ *cobra.Command, disks []string) error { return checkPlanSubject(disks, file) },
+		Args:  checkDiskNames,
 		Long: "Reads samples of the disks, and estimates the time of their first copy and the space at both sites. It needs no daemon,\n" +
 			"writes nothing, and takes less than a minute. A DISK is a block device, a disk image or an NBD URI, and may be in use.\n" +
 			"The command also counts the writes to block devices. It cannot see their content, so it takes them at their full size.\n\n" +
@@ -40,6 +40,9 @@ func PlanCommand() *cobra.Command {
 			"  weir plan /dev/vg0/db --link 20mbit --for 1h   # count the writes of a busy hour\n" +
 			"  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
 		RunE: func(c *cobra.Command, disks []string) error {
+			if (len(disks) == 0) == (file == "") {
+				return fmt.Errorf("%w: give either disks or --trace", exit.ErrUsage)
+			}
 			if len(disks) > 0 {
 				return planDisks(c, disks, links, opt, asJSON)
 			}
@@ -65,13 +68,9 @@ func PlanCommand() *cobra.Command {
 	return c
 }
 
-// checkPlanSubject requires either disks or a trace. A plain word that names no file is a usage
-// error, because it may be meant as the name of a recovery plan.
-func checkPlanSubject(disks []string, trace string) error {
-	if (len(disks) == 0) == (trace == "") {
-		return errors.New("give either disks or --trace")
-	}
-
+// checkDiskNames refuses a plain word that names no file, because it may be meant as the name of a
+// recovery plan.
+func checkDiskNames(_ *cobra.Command, disks []string) error {
 	for _, disk := range disks {
 		if _, err := os.Stat(disk); errors.Is(err, os.ErrNotExist) && !strings.Contains(disk, "/") {
 			return fmt.Errorf("there is no file or device %s", shell.Word(disk))
