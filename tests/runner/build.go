@@ -28,6 +28,14 @@ var raceFlags = []string{
 	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0 -race=false",
 }
 
+// raceEnvironment goes with raceFlags.
+var raceEnvironment = []string{
+	"CGO_ENABLED=1", // The race detector needs cgo.
+	// The specialized allocators, which the compressors would call, do not tell the detector that
+	// memory is reused. It would then report races with the previous owner.
+	"GOEXPERIMENT=nosizespecializedmalloc",
+}
+
 // program is an executable that tests start.
 type program struct {
 	importer string     // suffix of the import path of the package through which tests start it
@@ -73,7 +81,7 @@ func build(ctx context.Context, jobs []*job) error {
 		cmd := goCommand(ctx, "test", "-c", "-vet=off", "-o", b.dir+"/")
 		if b.race {
 			cmd.Args = append(cmd.Args, raceFlags...)
-			cmd.Env = append(cmd.Env, "CGO_ENABLED=1") // The race detector needs cgo.
+			cmd.Env = append(cmd.Env, raceEnvironment...)
 		}
 		cmd.Args = append(cmd.Args, b.packages...)
 		if err := cmd.Run(); err != nil {
