@@ -222,7 +222,9 @@ func (f *finishing) endRights(ctx context.Context) error {
 		f.result.Remains = ""
 		return nil
 	}
-	if f.result.Remains = cmp.Or(f.result.Remains, f.otherUse()); f.result.Remains != "" {
+
+	f.result.Remains = cmp.Or(f.result.Remains, f.otherUse())
+	if f.result.Remains != "" {
 		return nil
 	}
 

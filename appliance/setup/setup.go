@@ -211,7 +211,9 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 		return nil, err
 	}
 
-	if node.identity == nil || node.Bootstrap && gateway.exists && (gateway.identity == nil || p.rejoins) { // the first set-up, which may have been interrupted
+	// The first set-up may have been interrupted before its gateway had joined.
+	awaitsJoin := gateway.exists && (gateway.identity == nil || p.rejoins)
+	if node.identity == nil || (node.Bootstrap && awaitsJoin) {
 		p.setStandbyDirectory()
 	}
 

@@ -77,7 +77,8 @@ func (f *FileAt) hashRuns() (hash uint64, places ranges.Set) {
 	var encoded []byte
 	var previous fs.Run
 	for _, r := range f.Runs() {
-		if r.Len = min(r.Len, f.Inode.Size-f.Inode.Unwritten-r.File); r.Len <= 0 {
+		r.Len = min(r.Len, f.Inode.Size-f.Inode.Unwritten-r.File)
+		if r.Len <= 0 {
 			continue
 		}
 
