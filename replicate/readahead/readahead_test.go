@@ -95,6 +95,14 @@ func (l *line) Received() int64 {
 	return l.received
 }
 
+// worst returns the most bytes that the pool has used, and the longest call. Read-ahead may still
+// be in progress.
+func (l *line) worst() (peak int64, longest time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.peak, l.longest
+}
+
 func (l *line) sending(n int64) time.Duration { return time.Duration(float64(n) * 8000 / l.megabits) }
 
 // trips returns the simulated round trips so far, and those that the rate needs for n bytes.
@@ -162,8 +170,8 @@ func TestTransfersFillTheLine(t *testing.T) {
 				transfer(t, l, c.bytes)
 				took, needed := l.trips(c.bytes)
 				t.Logf("%s, %+v: %.2f", name, c, took/needed)
-				if took > 1.25*needed || l.peak > smallestPool {
-					t.Errorf("%s, %+v: %.0f round trips for the bytes of %.0f, with %d bytes of memory", name, c, took, needed, l.peak)
+				if peak, _ := l.worst(); took > 1.25*needed || peak > smallestPool {
+					t.Errorf("%s, %+v: %.0f round trips for the bytes of %.0f, with %d bytes of memory", name, c, took, needed, peak)
 				}
 			})
 		}
@@ -183,8 +191,8 @@ func TestTransfersShareThePool(t *testing.T) {
 
 		// Each transfer may exceed a full pool by one request.
 		took, needed := l.trips(4 * each)
-		if took > 1.25*needed || l.peak > smallestPool+2*requestBytesMax {
-			t.Errorf("%.0f round trips for the bytes of %.0f, with %d bytes of memory", took, needed, l.peak)
+		if peak, _ := l.worst(); took > 1.25*needed || peak > smallestPool+2*requestBytesMax {
+			t.Errorf("%.0f round trips for the bytes of %.0f, with %d bytes of memory", took, needed, peak)
 		}
 	})
 }
@@ -195,8 +203,8 @@ func TestSlowLineKeepsTheWindowSmall(t *testing.T) {
 		l := newLine(t, 0.5, 50*time.Millisecond)
 		l.zeroes = 128 * mebibyte
 		copyRange(t, l.pool.NewReader(t.Context(), l, 1<<30), 0, 160<<20)
-		if l.longest > l.sending(9<<20) {
-			t.Errorf("a call has waited for %.0f MiB", float64(l.longest)/float64(l.sending(1<<20)))
+		if _, longest := l.worst(); longest > l.sending(9<<20) {
+			t.Errorf("a call has waited for %.0f MiB", float64(longest)/float64(l.sending(1<<20)))
 		}
 	})
 }
