@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/target"
 )
 
@@ -27,7 +28,7 @@ type Content interface {
 	// if a block is lost.
 	ReadAt(p []byte, off int64) error
 
-	// Blocks sets out[i] to the leaf and class of block first+i. Blocks beyond Size yield the zero
+	// Blocks sets out[i] to the description of block first+i. Blocks beyond Size yield the zero
 	// BlockInfo.
 	Blocks(first uint64, out []BlockInfo) error
 }
@@ -36,6 +37,15 @@ type Content interface {
 type BlockInfo struct {
 	Leaf  leaf.Leaf
 	Class classify.Class // class of the change that wrote the block
+
+	// Stored is the block's place in the store. Different blocks can have the same leaf, so two
+	// points are known to share a block only if this is equal too.
+	Stored index.Loc
+}
+
+// sameAs reports whether two points are known to have the same content in a block.
+func (b BlockInfo) sameAs(other BlockInfo) bool {
+	return b.Leaf == other.Leaf && b.Stored == other.Stored
 }
 
 // Volume is the history of one volume, as far as its node stores it.

@@ -108,7 +108,7 @@ func (c *comparison) flush(ctx context.Context) error {
 	}
 
 	for i := 0; i < len(is); {
-		if was[i].Leaf == is[i].Leaf {
+		if was[i].sameAs(is[i]) {
 			i++
 			continue
 		}
@@ -160,7 +160,7 @@ func (c *comparison) catchUp(left int) error {
 func writeRunLength(was, is []BlockInfo) int {
 	n := 1
 	for i := 1; i < len(is) && i <= n+bridgeBlocksMax; i++ {
-		if was[i].Leaf != is[i].Leaf {
+		if !was[i].sameAs(is[i]) {
 			n = i + 1
 		} else if is[i].Leaf == 0 {
 			break
@@ -191,7 +191,7 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 
 	for i := range is {
 		block, data := first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]
-		if was[i].Leaf == is[i].Leaf {
+		if was[i].sameAs(is[i]) {
 			c.plan.bridges.Add(int64(block), 1)
 			c.bridged++
 		} else {

@@ -65,6 +65,17 @@ func (b *Block) Locs() [forms]Loc {
 // Slot is 64 KiB of a volume at one point.
 type Slot [SlotBlocks]Block
 
+// Shared returns a bit for each non-zero block that is stored at the same location in both slots.
+// Unlike equal leaves, that proves equal content.
+func (s *Slot) Shared(other *Slot) (mask uint16) {
+	for i := range s {
+		if !s[i].IsZero() && s[i].Leaf == other[i].Leaf && s[i].Loc == other[i].Loc {
+			mask |= 1 << i
+		}
+	}
+	return mask
+}
+
 // Mask returns a bit for each block that is not zero.
 func (s *Slot) Mask() uint16 {
 	var m uint16

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/tests/testenv"
@@ -149,7 +150,7 @@ func TestDamagedBlockIsNoBase(t *testing.T) {
 
 // A later block with the leaf of a base does not take its place in a rebuild.
 func TestForgedLeafIsNoBase(t *testing.T) {
-	a, b := sameLeaf(t)
+	a, b := leaftest.Colliding(t)
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, unthrottled)
 	copy(a[1024:], src.random(len(a))) // a common end keeps the leaves equal

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -47,27 +47,12 @@ func TestUpdateKeepsTheLastCopy(t *testing.T) {
 	}
 }
 
-// sameLeaf returns two different blocks with one leaf. XXH3 adds each word of a block to one sum,
-// and the product of its halves, each combined with a public constant, to another. Words that
-// cancel half of their constant can therefore be swapped in the other half.
-func sameLeaf(t *testing.T) (a, b []byte) {
-	a = bytes.Repeat([]byte{1}, leaf.BlockSize)
-	copy(a, []byte{0xb8, 0xfe, 0x6c, 0x39})
-	copy(a[64:], []byte{0x7c, 0x01, 0x81, 0x2c})
-	b = bytes.Clone(a)
-	a[4], b[68] = 2, 2
-	if leaf.Of(a) != leaf.Of(b) {
-		t.Fatal("the leaves differ")
-	}
-	return a, b
-}
-
 // TestLockedPointIgnoresEqualLeaf checks G18. Later content with the leaf of a locked block is
 // neither read nor stored in its place.
 func TestLockedPointIgnoresEqualLeaf(t *testing.T) {
 	c := newStandbyCase(t)
 	c.locked.Store(true)
-	original, later := sameLeaf(t)
+	original, later := leaftest.Colliding(t)
 	c.v.write(0, original)
 	p := c.ingest(true)
 	c.close() // the next points get new packs

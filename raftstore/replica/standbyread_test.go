@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
@@ -142,6 +143,35 @@ func TestStandbyDiskSparesTheStore(t *testing.T) {
 
 	c.checkRanges(c.src.rng, c.first)
 	c.shows(c.spec, second)
+}
+
+// A standby disk gets a block that has the leaf of the one it replaces, and is not read in place of
+// the earlier block. The block counts as changed, unless a later point has the earlier content again.
+func TestCollidingBlockIsAChange(t *testing.T) {
+	c := newStandbyCase(t)
+	a, b := leaftest.Colliding(t)
+	const off = 3 * leaf.BlockSize
+
+	var points []*sourcePoint
+	for _, block := range [][]byte{a, b, a} {
+		c.v.write(off, block)
+		points = append(points, c.ingest(true))
+		c.shows(c.spec, points[len(points)-1])
+		for _, p := range points {
+			c.check(p)
+		}
+	}
+
+	for i, want := range []int{1, 0} {
+		reader, err := c.Point(points[i+1].point)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x, err := reader.ExplainSince(t.Context(), c.v.id, points[0].point, 0, 0, 10)
+		if err != nil || len(x.Changes) != want || want == 1 && x.Changes[0].Off != off {
+			t.Errorf("changes up to write %d: %+v, %v", i+2, x.Changes, err)
+		}
+	}
 }
 
 // A patched block is fetched once, not by both the decoder and the point builder.

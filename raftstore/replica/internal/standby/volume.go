@@ -112,7 +112,7 @@ func (c *content) ReadAt(p []byte, off int64) error {
 func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 	return c.view.EachSlot(first, uint64(len(out)), func(blocks []index.Block) {
 		for i := range blocks {
-			out[i] = disk.BlockInfo{Leaf: blocks[i].Leaf, Class: blocks[i].Class}
+			out[i] = disk.BlockInfo{Leaf: blocks[i].Leaf, Class: blocks[i].Class, Stored: blocks[i].Loc}
 		}
 		out = out[len(blocks):]
 	})

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -43,6 +44,8 @@ type Explanation struct {
 // Diff lists at most limit runs of blocks that differ between from and to in [off, end). A nil from
 // stands for a volume of zeroes. It examines at most slotsMax slots, and reports in End how far it
 // got. The caller sets Since and Complete.
+//
+// Blocks that have equal leaves but are stored apart are read and compared.
 func Diff(ctx context.Context, from, to *View, off, end int64, limit, slotsMax int) (Explanation, error) {
 	e := differ{from: from, to: to, limit: limit, slotsMax: slotsMax, out: Explanation{End: end}}
 	err := e.run(ctx, off, end)
@@ -54,6 +57,7 @@ type differ struct {
 	from, to *View // a nil from stands for zeroes
 	limit    int
 	slotsMax int
+	cost     int // so far, in slots
 	out      Explanation
 	last     Change // the run that is not in out yet; empty if Len is 0
 }
@@ -73,7 +77,7 @@ func (e *differ) run(ctx context.Context, off, end int64) error {
 			break
 		}
 
-		if looked == e.slotsMax {
+		if e.cost >= e.slotsMax {
 			e.out.End = max(off, int64(slot)*index.SlotBytes)
 			break
 		}
@@ -138,15 +142,59 @@ func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
 		return err
 	}
 
+	e.cost++
+	colliding := e.colliding(slot, &before, &now)
 	for i := range now {
 		at := int64(slot)*index.SlotBytes + int64(i)*leaf.BlockSize
 		first, last := max(at, off), min(at+leaf.BlockSize, end)
-		if now[i].Leaf != before[i].Leaf && first < last {
+		differs := now[i].Leaf != before[i].Leaf || colliding&(1<<i) != 0
+		if differs && first < last {
 			e.add(Change{Off: first, Len: last - first, Class: now[i].Class, Zero: now[i].IsZero()})
 		}
 	}
 
 	return nil
+}
+
+// readCost is the cost of reading a slot at both points, relative to that of looking it up.
+const readCost = 64
+
+// colliding returns a bit for each block of a slot that has the same leaf at both points, but other
+// content. The leaves decide for damaged blocks, so that a repaired block does not count as changed.
+func (e *differ) colliding(slot uint64, before, now *index.Slot) uint16 {
+	suspects := now.Mask() &^ now.Shared(before)
+	for i := range now {
+		if now[i].Leaf != before[i].Leaf {
+			suspects &^= 1 << i
+		}
+	}
+	if suspects == 0 {
+		return 0
+	}
+
+	e.cost += readCost
+	old, current := slotBuffers.Get().(*[index.SlotBytes]byte), slotBuffers.Get().(*[index.SlotBytes]byte)
+	defer slotBuffers.Put(old)
+	defer slotBuffers.Put(current)
+
+	err := e.from.ReadAt(old[:], int64(slot)*index.SlotBytes)
+	if err == nil {
+		err = e.to.ReadAt(current[:], int64(slot)*index.SlotBytes)
+	}
+	if IsDamage(err) {
+		return 0
+	}
+	if err != nil { // a block that is listed in vain only costs time
+		return suspects
+	}
+
+	for i := range now {
+		at := i * leaf.BlockSize
+		if bytes.Equal(old[at:][:leaf.BlockSize], current[at:][:leaf.BlockSize]) {
+			suspects &^= 1 << i
+		}
+	}
+	return suspects
 }
 
 func (e *differ) add(c Change) {

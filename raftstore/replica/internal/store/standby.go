@@ -68,65 +68,69 @@ func blocksOf(at, n int) span {
 	return span{at / leaf.BlockSize, (at + n + leaf.BlockSize - 1) / leaf.BlockSize}
 }
 
+// standbyPart is the part of a slot that is worth reading from a standby disk.
+type standbyPart struct {
+	disk Standby // nil if there is no such part
+	span
+	held uint16 // a bit for each block that the disk's point shares with the View
+}
+
 // onStandby narrows want to the part that is worth reading from a standby disk, given the slot's
-// entry s, which the point with the number written has stored. d is nil if there is no such part. A
-// wrong answer only costs time.
-func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written uint64, want span) (d Standby, part span) {
+// entry s, which the point with the number written has stored.
+func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written uint64, want span) standbyPart {
 	if w.standby == (volumeOf{}) {
-		return nil, span{}
+		return standbyPart{}
 	}
 
 	d, number := w.s.Standbys.newest(w.standby)
 	if d == nil || w.distrusts() {
-		return nil, span{}
+		return standbyPart{}
 	}
 
-	held := s
+	held := s.Mask()
 	if number < written || number > w.number {
-		held = new(index.Slot)
-		if _, err := r.Lookup(w.volume, slot, number, held); err != nil {
-			return nil, span{}
+		var onDisk index.Slot
+		if _, err := r.Lookup(w.volume, slot, number, &onDisk); err != nil {
+			return standbyPart{}
 		}
+		held = s.Shared(&onDisk)
 	}
 
-	if want == (span{0, index.SlotBlocks}) && needsOnlyFrame(s, held) {
-		return nil, span{}
+	// A frame that has to be read anyway can be decoded straight into the caller's buffer.
+	if want == (span{0, index.SlotBlocks}) && held != s.Mask() && inOneFrame(s) {
+		return standbyPart{}
 	}
 
-	useless := func(i int) bool { return s[i].IsZero() || s[i].Leaf != held[i].Leaf }
-	for want.first < want.end && useless(want.first) {
+	for want.first < want.end && held&(1<<want.first) == 0 {
 		want.first++
 	}
 
-	for want.first < want.end && useless(want.end-1) {
+	for want.first < want.end && held&(1<<(want.end-1)) == 0 {
 		want.end--
 	}
 
 	if want.first == want.end {
-		return nil, span{}
+		return standbyPart{}
 	}
-	return d, want
+	return standbyPart{d, want, held}
 }
 
-// needsOnlyFrame reports whether all blocks of the slot s are in one frame, and a disk with the
-// content held lacks one of them. The frame then has to be read anyway, and a read of the whole
-// slot can decode it straight into the caller's buffer.
-func needsOnlyFrame(s, held *index.Slot) (lacks bool) {
+// inOneFrame reports whether one frame has all blocks of a slot.
+func inOneFrame(s *index.Slot) bool {
 	for i := range s {
 		if s[i].IsZero() || s[i].Loc.Ref != s[0].Loc.Ref {
 			return false
 		}
-		lacks = lacks || s[i].Leaf != held[i].Leaf
 	}
-	return lacks
+	return true
 }
 
 var slotBuffers = sync.Pool{New: func() any { return new([index.SlotBytes]byte) }}
 
-// peekSlot reads the blocks in part from d. p is the content of the slot s from the volume offset
-// off on, and may begin and end within blocks. peekSlot returns a bit for each block that matched
-// its leaf. The other blocks in p are undefined.
-func peekSlot(d Standby, s *index.Slot, part span, p []byte, off int64) (good uint16) {
+// peekSlot reads the blocks in part from its disk. p is the content of the slot s from the volume
+// offset off on, and may begin and end within blocks. peekSlot returns a bit for each block that
+// the disk should hold, and that matched its leaf. The other blocks in p are undefined.
+func peekSlot(s *index.Slot, part standbyPart, p []byte, off int64) (good uint16) {
 	at, from, to := int(off%index.SlotBytes), part.first*leaf.BlockSize, part.end*leaf.BlockSize
 	var b []byte
 	if from >= at && to <= at+len(p) {
@@ -141,12 +145,12 @@ func peekSlot(d Standby, s *index.Slot, part span, p []byte, off int64) (good ui
 		}()
 	}
 
-	if !d.Peek(b, off+int64(from-at)) {
+	if !part.disk.Peek(b, off+int64(from-at)) {
 		return 0
 	}
 
 	for i := part.first; i < part.end; i, b = i+1, b[leaf.BlockSize:] {
-		if leaf.Of(b[:leaf.BlockSize]) == s[i].Leaf {
+		if part.held&(1<<i) != 0 && leaf.Of(b[:leaf.BlockSize]) == s[i].Leaf {
 			good |= 1 << i
 		}
 	}

@@ -168,8 +168,8 @@ func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) erro
 	}
 
 	want, good := blocksOf(at, len(p)), uint16(0)
-	if d, part := w.onStandby(r, slot, &s, written, want); d != nil {
-		good = peekSlot(d, &s, part, p, off)
+	if part := w.onStandby(r, slot, &s, written, want); part.disk != nil {
+		good = peekSlot(&s, part, p, off)
 	}
 
 	for i := want.first; i < want.end; i++ {
@@ -205,9 +205,9 @@ func (w *View) Prefetch(off, n int64) {
 			}
 
 			want := blocksOf(int(at), int(n))
-			d, part := w.onStandby(r, slot, &s, written, want)
-			if d != nil {
-				d.Prefetch(off-at+int64(part.first)*leaf.BlockSize, int64(part.end-part.first)*leaf.BlockSize)
+			part := w.onStandby(r, slot, &s, written, want)
+			if part.disk != nil {
+				part.disk.Prefetch(off-at+int64(part.first)*leaf.BlockSize, int64(part.end-part.first)*leaf.BlockSize)
 			}
 
 			for i := want.first; i < want.end; i++ {
