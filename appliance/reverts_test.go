@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/restore/revert/reverter"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -389,4 +390,49 @@ func TestRevertMindsLateHost(t *testing.T) {
 
 	_ = host.Close()
 	s.shows("new", "new")
+}
+
+// TestCollidingBlockIsReplicatedAndReverted checks G6. A host replaces a block with another that has
+// the same leaf, and changes nothing else.
+func TestCollidingBlockIsReplicatedAndReverted(t *testing.T) {
+	s := startRevertSite(t, t.TempDir())
+	defer stop(t, s.System)
+
+	holds := func(when string, want []byte) {
+		t.Helper()
+		if _, err := s.verifier.Wait(t.Context(), "a", func(api.Progress) {}); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(get(t, s.System, "a", 0, len(want)), want) {
+			t.Errorf("%s, the volume has the other block", when)
+		}
+		if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, want) {
+			t.Errorf("%s, the standby disk has the other block: %v", when, err)
+		}
+	}
+
+	first, second := leaftest.Colliding(t)
+	points := []struct {
+		name  string
+		block []byte
+	}{{"first", first}, {"second", second}}
+
+	for _, p := range points {
+		put(t, s.System, "a", p.block, 0)
+		if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, p.name); err != nil {
+			t.Fatal(err)
+		}
+		holds("after the "+p.name+" write", p.block)
+	}
+
+	for _, p := range points {
+		if !bytes.Equal(get(t, s.System, "a@"+p.name, 0, len(p.block)), p.block) {
+			t.Errorf("the %s snapshot has the other block", p.name)
+		}
+	}
+
+	for _, p := range points {
+		s.revert(api.RevertRequest{Volume: "a", Point: p.name, Yes: true})
+		holds("after the revert to the "+p.name+" snapshot", p.block)
+	}
 }

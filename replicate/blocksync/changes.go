@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -18,7 +20,9 @@ type Changes struct {
 	Bytes int64      // of the blocks
 	State leaf.State // of the disk; the caller sets it
 
-	blocks roaring64.Bitmap
+	blocks roaring64.Bitmap // to compare
+	listed roaring64.Bitmap // those of blocks that the provider has listed
+	points [2]*rpc.Point    // between which they differ
 }
 
 // ChangesSince returns the blocks of s that differ at another point of its group, which may be
@@ -32,7 +36,7 @@ func (s *Source) ChangesSince(ctx context.Context, since *rpc.Point) (*Changes, 
 }
 
 func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*Changes, error) {
-	c := new(Changes)
+	c := &Changes{points: [2]*rpc.Point{older, newer}}
 	for off := int64(0); off < s.size; {
 		request := &rpc.ChangedBlocksRequest{Point: newer, Volume: s.volume.UUID[:], Since: older, Offset: off}
 		reply, err := rpc.NewBlocksClient(s.conn).ChangedBlocks(ctx, request)
@@ -53,7 +57,38 @@ func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*
 		off = reply.GetNext()
 	}
 
+	c.listed.Or(&c.blocks)
 	return c, nil
+}
+
+// addCollisions adds the listed blocks of a batch to its differences if they have the same leaf at
+// both points, because the leaf then cannot tell which of the two contents the disk has. It costs
+// round trips only if a listed block seems to be right already.
+func (s *Source) addCollisions(ctx context.Context, c *Changes, b *Batch) {
+	var suspects candidates
+	for i, block := range b.Blocks {
+		if b.Have[i] != 0 && c.listed.Contains(uint64(block)) && !b.Differs(block) {
+			suspects.blocks = append(suspects.blocks, block)
+			suspects.have = append(suspects.have, b.Have[i])
+		}
+	}
+	if len(suspects.blocks) == 0 {
+		return
+	}
+
+	other := &Source{conn: s.conn, point: c.points[0], volume: s.volume}
+	if proto.Equal(other.point, s.point) {
+		other.point = c.points[1]
+	}
+
+	// The other point may lack the range, or have been deleted. All suspects are then written.
+	data, zero, _ := other.differing(ctx, suspects.blocks, suspects.have)
+	elsewhere := Batch{Data: data, Zero: zero}
+	if colliding := slices.DeleteFunc(suspects.blocks, elsewhere.Differs); len(colliding) > 0 {
+		s.distrustsNear.Store(true)
+		b.Data = append(b.Data, colliding...)
+		slices.Sort(b.Data)
+	}
 }
 
 // BytesChangedSince returns the size of the blocks that have changed since an older point.

@@ -134,6 +134,9 @@ func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes,
 		visit(&Difference{state: changes.State})
 	}
 	return s.Scan(ctx, c, func(b *Batch) error {
+		if changes != nil {
+			s.addCollisions(ctx, changes, b)
+		}
 		visit(s.stepOf(b, dst.Size, changes != nil))
 		return nil
 	})

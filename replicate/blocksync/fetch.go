@@ -96,7 +96,7 @@ func sizeOf(blocks []int64, size int64) (n int64) {
 // ReadBlocks implements readahead.Source. It fetches only the blocks that the source's local content
 // lacks.
 func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) error {
-	if s.near == nil {
+	if s.near == nil || s.distrustsNear.Load() {
 		return s.fetch(ctx, data, blocks)
 	}
 

@@ -36,6 +36,7 @@ type Source struct {
 
 	received, fetched, reused atomic.Int64
 	bottleneck                bottleneck
+	distrustsNear             atomic.Bool // near may have a block that collides with the point's
 }
 
 // coding says how a Source asks for blocks.

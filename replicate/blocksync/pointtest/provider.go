@@ -66,9 +66,15 @@ func (p *Provider) Commit(volumes map[string][]byte) *rpc.PointInfo {
 // Delete deletes a point.
 func (p *Provider) Delete(point *rpc.Point) { p.points[point.GetEnd()-1] = nil }
 
+// blockAt returns a block, padded with zeroes.
+func blockAt(data []byte, block uint64) (content [leaf.BlockSize]byte) {
+	copy(content[:], data[min(block*leaf.BlockSize, uint64(len(data))):])
+	return content
+}
+
 func leafAt(data []byte, block uint64) leaf.Leaf {
-	data = data[min(block*leaf.BlockSize, uint64(len(data))):]
-	return leaf.Of(data[:min(len(data), leaf.BlockSize)])
+	content := blockAt(data, block)
+	return leaf.Of(content[:])
 }
 
 func (p *Provider) volume(point *rpc.Point, id []byte) []byte {
@@ -139,7 +145,7 @@ func (p *Provider) ExplainPoint(_ context.Context, r *rpc.ExplainPointRequest) (
 
 	for off := r.Offset; off < reply.End && reply.Omitted == 0; off += leaf.BlockSize {
 		switch b := uint64(off / leaf.BlockSize); {
-		case leafAt(now, b) == leafAt(before, b):
+		case blockAt(now, b) == blockAt(before, b):
 		case len(reply.Chunks) == 16:
 			reply.Omitted++
 		default:
