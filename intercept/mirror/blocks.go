@@ -2,6 +2,9 @@ package mirror
 
 import (
 	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
 	"errors"
 	"io"
 	"sync"
@@ -46,9 +49,36 @@ func readPadded(f io.ReaderAt, p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// hashBlocks returns the hashes of the blocks in a range of f. n is a multiple of blockBytes, and
-// at most chunkBytes.
-func hashBlocks(f io.ReaderAt, off, n int64, seed uint64) ([]byte, error) {
+// blockHash stores the hash of a block in dst, which has hashBytes. It is safe for concurrent use.
+type blockHash func(dst, block []byte)
+
+// newBlockHash returns the hash function of a link. Hosts choose the content of the blocks, so the
+// function has a key, which they cannot learn. GMAC with a constant nonce is safe here, because its
+// tags go only to the partner, which has the key anyway.
+func newBlockHash(linkID uint64, version int64) (blockHash, error) {
+	if version < versionWithKeyedHash {
+		return func(dst, block []byte) {
+			sum := xxh3.Hash128Seed(block, linkID).Bytes()
+			copy(dst, sum[:])
+		}, nil
+	}
+
+	key, err := aes.NewCipher(binary.LittleEndian.AppendUint64([]byte(magic), linkID))
+	if err != nil {
+		return nil, err
+	}
+	gcm, err := cipher.NewGCM(key)
+	if err != nil {
+		return nil, err
+	}
+
+	nonce := make([]byte, gcm.NonceSize())
+	return func(dst, block []byte) { gcm.Seal(dst[:0], nonce, nil, block) }, nil
+}
+
+// blocks returns the hashes of the blocks in a range of f. n is a multiple of blockBytes, and at
+// most chunkBytes.
+func (hash blockHash) blocks(f io.ReaderAt, off, n int64) ([]byte, error) {
 	buf := chunkPool.Get().(*[chunkBytes]byte)
 	defer chunkPool.Put(buf)
 
@@ -59,8 +89,7 @@ func hashBlocks(f io.ReaderAt, off, n int64, seed uint64) ([]byte, error) {
 	hashes := make([]byte, n/blockBytes*hashBytes)
 	for i := range n / blockBytes {
 		if block := buf[i*blockBytes:][:blockBytes]; !isZero(block) {
-			sum := xxh3.Hash128Seed(block, seed).Bytes()
-			copy(hashes[i*hashBytes:], sum[:])
+			hash(hashes[i*hashBytes:][:hashBytes], block)
 		}
 	}
 

@@ -75,7 +75,7 @@ func (l *Link) holdsMore(rel string) (bool, error) {
 			return false, err
 		}
 
-		ours, err := hashBlocks(local, off, chunkBytes, l.id)
+		ours, err := l.hash.blocks(local, off, chunkBytes)
 		if err != nil || len(ours) != len(theirs.payload) {
 			return true, nil
 		}

@@ -37,7 +37,8 @@ const (
 // Link is the primary's connection to a secondary. It is safe for concurrent use.
 type Link struct {
 	fs      *FS
-	id      uint64 // random; also the seed of the block hashes
+	id      uint64 // random; also the key of hash
+	hash    blockHash
 	lanes   [Conns]*lane
 	phase   atomic.Int32
 	version atomic.Int64 // of the protocol
@@ -94,6 +95,11 @@ func newLink(f *FS, conns [Conns]net.Conn) (*Link, error) {
 
 	if err := greetings.Wait(); err != nil {
 		return nil, fmt.Errorf("greet the secondary: %w", err)
+	}
+
+	var err error
+	if l.hash, err = newBlockHash(l.id, l.version.Load()); err != nil {
+		return nil, err
 	}
 
 	for i, q := range l.lanes {

@@ -221,7 +221,7 @@ func hashRequest(r span) message { return message{op: opHash, off: r.off, n: r.e
 
 // diff hashes r in the local file, and compares the result with the reply to a hash request.
 func (s *scan) diff(request fileRequest, local vfs.File, r span, timeout time.Duration) ([]span, error) {
-	hashes, localErr := hashBlocks(local, r.off, r.end-r.off, s.link.id)
+	hashes, localErr := s.link.hash.blocks(local, r.off, r.end-r.off)
 	reply, err := request.await(timeout)
 	switch {
 	case localErr != nil:

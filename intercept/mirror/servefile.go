@@ -144,7 +144,7 @@ func (s *server) fileRequest(p *peer, m message) error {
 			defer func() { <-s.hashing }()
 			// An unreadable range gets no hashes. The primary then sends its content, which repairs
 			// a bad sector.
-			reply.payload, _ = hashBlocks(f, m.off, m.n, s.linkID)
+			reply.payload, _ = s.hash.blocks(f, m.off, m.n)
 		}
 
 		return reply, err

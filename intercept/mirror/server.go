@@ -104,12 +104,12 @@ type server struct {
 	hints   chan message
 	failed  atomic.Bool
 
-	mu      sync.Mutex
-	err     error
-	linger  *time.Timer
-	greeted bool
-	linkID  uint64
-	files   map[uint64]*servedFile
+	mu     sync.Mutex
+	err    error
+	linger *time.Timer
+	linkID uint64
+	hash   blockHash // nil before the first greeting, and constant after it
+	files  map[uint64]*servedFile
 }
 
 // peer is one connection from the primary.
@@ -173,9 +173,15 @@ func (s *server) greet(p *peer, d *decoder) error {
 		return err
 	}
 
+	chosen := min(offered, version)
+	hash, err := newBlockHash(id, chosen)
+	if err != nil {
+		return err
+	}
+
 	s.mu.Lock()
-	if !s.greeted {
-		s.greeted, s.linkID = true, id
+	if s.hash == nil {
+		s.linkID, s.hash = id, hash
 	}
 
 	same := s.linkID == id
@@ -183,7 +189,7 @@ func (s *server) greet(p *peer, d *decoder) error {
 	if !same {
 		return fmt.Errorf("%w: the connections belong to different links", ErrProtocol)
 	}
-	if _, err := p.conn.Write(hello(id, min(offered, version))); err != nil {
+	if _, err := p.conn.Write(hello(id, chosen)); err != nil {
 		return err
 	}
 	return p.conn.SetDeadline(time.Time{})

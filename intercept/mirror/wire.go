@@ -16,9 +16,10 @@ const Conns = 2
 
 const (
 	magic   = "WEIRMIRR"
-	version = 2
+	version = 3
 
-	versionWithRead = 2
+	versionWithRead      = 2
+	versionWithKeyedHash = 3
 
 	headerBytes = 40
 	payloadMax  = 1 << 20 // bytes; also the longest range of one write or hash request
