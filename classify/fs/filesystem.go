@@ -1,6 +1,8 @@
 package fs
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"time"
 	"uuid"
 
@@ -76,7 +78,7 @@ type Inode struct {
 	Accessed   time.Time
 	Unix       Unix           // zero on NTFS
 	Record     target.Range   // location of the on-disk inode
-	Digest     uint64         // xxh3 hash of the on-disk inode, to detect changes
+	Digest     uint64         // from DigestOf, to detect changes
 	Runs       []Run          // locations of the content
 	Nodes      []target.Range // extent tree blocks and indirect blocks
 	Inline     []byte         // content that is stored inside the inode
@@ -93,3 +95,10 @@ const MaxRuns = 1 << 20
 
 // UUID formats the first 16 bytes of b in the standard text form of a UUID.
 func UUID(b []byte) string { return uuid.UUID(b).String() }
+
+// DigestOf returns the Digest of an inode's bytes on disk. Users choose some of them, such as the
+// content of a small file, so the hash is cryptographic.
+func DigestOf(raw []byte) uint64 {
+	sum := sha256.Sum256(raw)
+	return binary.LittleEndian.Uint64(sum[:])
+}

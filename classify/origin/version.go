@@ -1,10 +1,11 @@
 package origin
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-
-	"github.com/zeebo/xxh3"
+	"slices"
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target/ranges"
@@ -21,7 +22,7 @@ type Version struct {
 	Type fs.Type
 	Size int64 // in bytes; for a directory, the number of its entries
 
-	content    uint64 // hash of a small file's bytes, a large file's runs, a link's target, or a directory's entries
+	content    [sha256.Size]byte // hash of a small file's bytes, a large file's runs, a link's target, or a directory's entries
 	inode      uint64
 	generation uint64
 	modifiedNs int64
@@ -38,18 +39,13 @@ func (f *FileAt) Version() (v Version, unhashed ranges.Set, err error) {
 
 	switch {
 	case v.Type == fs.Dir:
-		v.Size = 0
-		err = f.on.ReadDir(f.Inode, func(name []byte, child uint64) bool {
-			v.Size++
-			v.content += xxh3.HashSeed(name, child) // a sum does not depend on the order
-			return true
-		})
+		v.content, v.Size, err = f.hashEntries()
 		return v, nil, err
 
 	case v.Type == fs.Symlink:
 		var target string
 		target, err = f.Readlink()
-		v.content = xxh3.HashString(target)
+		v.content = sha256.Sum256([]byte(target))
 		if !errors.Is(err, ErrUnreadable) {
 			return v, nil, err
 		}
@@ -57,7 +53,7 @@ func (f *FileAt) Version() (v Version, unhashed ranges.Set, err error) {
 	case isReadableFile && v.Size <= hashedBytesMax:
 		content := make([]byte, v.Size)
 		err = newContent(f.Inode, f.on.View).ReadAt(content, 0)
-		v.content = xxh3.Hash(content)
+		v.content = sha256.Sum256(content)
 		return v, nil, err
 
 	case isReadableFile:
@@ -71,9 +67,23 @@ func (f *FileAt) Version() (v Version, unhashed ranges.Set, err error) {
 	return v, nil, nil
 }
 
+// hashEntries returns a hash of a directory's entries that does not depend on their order, and
+// their number.
+func (f *FileAt) hashEntries() (hash [sha256.Size]byte, count int64, err error) {
+	var entries [][]byte
+	err = f.on.ReadDir(f.Inode, func(name []byte, child uint64) bool {
+		entry := binary.AppendUvarint(nil, uint64(len(name)))
+		entries = append(entries, binary.AppendUvarint(append(entry, name...), child))
+		return true
+	})
+
+	slices.SortFunc(entries, bytes.Compare)
+	return sha256.Sum256(slices.Concat(entries...)), int64(len(entries)), err
+}
+
 // hashRuns returns a hash of where the file's content lies, and those ranges of the volume. The hash
 // does not depend on how the file system has divided adjacent runs.
-func (f *FileAt) hashRuns() (hash uint64, places ranges.Set) {
+func (f *FileAt) hashRuns() (hash [sha256.Size]byte, places ranges.Set) {
 	var encoded []byte
 	var previous fs.Run
 	for _, r := range f.Runs() {
@@ -92,5 +102,5 @@ func (f *FileAt) hashRuns() (hash uint64, places ranges.Set) {
 		places.Add(r.Off, r.Len)
 		previous = r
 	}
-	return xxh3.Hash(binary.AppendVarint(encoded, previous.Off+previous.Len)), places
+	return sha256.Sum256(binary.AppendVarint(encoded, previous.Off+previous.Len)), places
 }

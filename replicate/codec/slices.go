@@ -1,10 +1,9 @@
 package codec
 
 import (
+	"crypto/sha256"
 	"slices"
 	"sort"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/replicate/codec/deflate"
@@ -149,12 +148,12 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 // proof identifies the arguments of a call to Rebuilder.Rebuild. The decoder that verifies a frame
 // uses it to skip calls that the encoder has already made.
 type proof struct {
-	recipe, content xxh3.Uint128
+	recipe, content [sha256.Size]byte
 	n               int
 }
 
 func proofOf(recipe, content []byte, n int) proof {
-	return proof{xxh3.Hash128(recipe), xxh3.Hash128(content), n}
+	return proof{sha256.Sum256(recipe), sha256.Sum256(content), n}
 }
 
 // slice writes the fields and inner tokens that follow the kind of a slice.

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ranges"
@@ -166,7 +164,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 		Generation: uint64(le32(raw, 0x64)),
 		Links:      uint32(links),
 		Record:     record,
-		Digest:     xxh3.Hash(raw),
+		Digest:     fs.DigestOf(raw),
 		Size:       int64(uint64(le32(raw, 0x4)) | uint64(le32(raw, 0x6c))<<32),
 		Modified:   timeAt(raw, 0x10, 0x88),
 		Accessed:   timeAt(raw, 0x8, 0x8c),

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
 )
@@ -52,7 +50,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 		Generation: uint64(le16(raw, 0x10)),
 		Links:      uint32(le16(raw, 0x12)),
 		Type:       fs.File,
-		Digest:     xxh3.Hash(raw),
+		Digest:     fs.DigestOf(raw),
 	}
 
 	if flags&flagDirectory != 0 {

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ranges"
@@ -292,5 +290,5 @@ func digest(raw []byte) uint64 {
 	} else {
 		clear(b[flushCount:][:2])
 	}
-	return xxh3.Hash(b)
+	return fs.DigestOf(b)
 }
