@@ -34,7 +34,7 @@ func (d *dispatcher) change(w http.ResponseWriter, r *route, req *request) error
 		return err
 	}
 
-	req.before = d.routes.state(ctx, r.Path, req.Path)
+	req.before = d.routes.state(r, req)
 	begin := sync.OnceValue(func() func(int, error, any) { return d.audit.begin(ctx, r.ID, req, req.before) })
 	if r.Spec != calls.ForcePair.Spec { // until that call has been served, writes to the audit log may wait for the lost partner
 		begin()

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -73,6 +75,33 @@ func TestETags(t *testing.T) {
 	}
 	if resp, _ := call(t, h, "PUT", "/volumes/v/access", `{"hosts":[],"initiators":[],"users":[],"tls":[],"read_only":true,"sharing":false,"revision":0}`); resp.Header.Get("ETag") == "" {
 		t.Errorf("no ETag after a change: %d", resp.StatusCode)
+	}
+}
+
+// lookupCounter counts the lookups of points, each of which takes a gateway a round trip.
+type lookupCounter struct {
+	*fake
+	lookups atomic.Int32
+}
+
+func (c *lookupCounter) Snapshot(ctx context.Context, group, point string) (api.Snapshot, error) {
+	c.lookups.Add(1)
+	return c.fake.Snapshot(ctx, group, point)
+}
+
+func TestETagNeedsNoSecondRead(t *testing.T) {
+	const path = "/groups/main/snapshots/noon"
+	counter := &lookupCounter{fake: newFake()}
+	counter.snaps = []api.Snapshot{{Group: "main", Name: "noon", KeptBy: "name"}}
+	_, h := start(t, counter, true)
+
+	resp, _ := call(t, h, "GET", path, "")
+	if n := counter.lookups.Load(); n != 1 {
+		t.Errorf("the point was looked up %d times, want once", n)
+	}
+
+	if resp, body := call(t, h, "DELETE", path, "", "If-Match", resp.Header.Get("ETag")); resp.StatusCode != 204 {
+		t.Errorf("a deletion with that ETag: %d %s", resp.StatusCode, body)
 	}
 }
 

@@ -112,13 +112,12 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 		return d.asStream(w, r, req)
 	}
 
-	ctx := req.http.Context()
 	if req.result, err = d.callInRequest(r, req, noReport); err != nil {
 		return err
 	}
 
 	if r.Method != http.MethodDelete {
-		if req.after = d.routes.state(ctx, r.Path, req.Path); req.after != nil {
+		if req.after = d.routes.state(r, req); req.after != nil {
 			w.Header().Set("ETag", etag(req.after))
 		}
 	}

@@ -14,18 +14,24 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// state returns the calls.State of the resource at a path, or nil if the resource has none or does
-// not exist.
-func (t routeTable) state(ctx context.Context, path string, params map[string]string) any {
+// state returns the calls.State of a request's resource, or nil if the resource has none or does not
+// exist. If the request has just read the resource, its result is used, so that the ETag describes
+// the response and takes no further round trip to the provider.
+func (t routeTable) state(r *route, req *request) any {
 	for _, c := range calls.All() {
-		if c.Path != path || c.State == nil {
+		if c.Path != r.Path || c.State == nil {
 			continue
 		}
-		v, err := t.read(ctx, c.State.Read, params)
-		if err != nil {
-			return nil
+
+		shown := req.result
+		if r.Spec != c.State.Read || req.http.URL.RawQuery != "" {
+			read, err := t.read(req.http.Context(), c.State.Read, req.Path)
+			if err != nil {
+				return nil
+			}
+			shown = api.Filled(read) // as a result is
 		}
-		return c.State.Of(v, func(name string) string { return params[name] })
+		return c.State.Of(shown, func(name string) string { return req.Path[name] })
 	}
 	return nil
 }
