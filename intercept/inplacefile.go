@@ -72,6 +72,7 @@ func (f *inPlaceFile) flush() (err error) {
 			err = f.File.Punch(w.Off, w.Len)
 		} else {
 			_, err = f.File.WriteAt(w.data, w.Off)
+			writeBehind(f.File, w.Off, w.Len)
 		}
 		if err != nil {
 			return err

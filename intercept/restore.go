@@ -223,10 +223,24 @@ func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {
 }
 
 func (r *Restoring) store(volume int, p []byte, off int64, leaves []leaf.Leaf) error {
-	if err := writeSparse(r.volumes[volume].base.file, p, off); err != nil {
+	file := r.volumes[volume].base.file
+	if err := writeSparse(file, p, off); err != nil {
 		return err
 	}
+
+	writeBehind(file, off, int64(len(p)))
 	return r.storeLeaves(volume, off, leaves)
+}
+
+// writeBehindMin is the length of the shortest write whose writeback starts at once. Shorter ones
+// wait for the sync, which sorts and merges them.
+const writeBehindMin = 256 << 10
+
+// writeBehind lets the disk store a long write while the rest of the volume is fetched.
+func writeBehind(f vfs.File, off, n int64) {
+	if n >= writeBehindMin {
+		f.StartWriteback(off, n)
+	}
 }
 
 func (r *Restoring) storeLeaves(volume int, off int64, leaves []leaf.Leaf) error {

@@ -17,8 +17,9 @@ import (
 // File is a Sink that writes a sparse raw image. The file gets its final name only when it is
 // complete.
 type File struct {
-	name string
-	f    *os.File
+	name  string
+	f     *os.File
+	dirty int // bytes that were written since the last start of the writeback
 }
 
 // NewFile starts a raw image called name. It fails if that file exists.
@@ -33,8 +34,20 @@ func NewFile(name string) (*File, error) {
 	return &File{name: name, f: f}, nil
 }
 
-// WriteAt implements Sink.
-func (s *File) WriteAt(p []byte, off int64) (int, error) { return s.f.WriteAt(p, off) }
+// writebackBytes is how much of a File the disk is given at a time.
+const writebackBytes = 4 << 20
+
+// WriteAt implements Sink. It starts the writeback, so that the disk works while the rest is fetched.
+func (s *File) WriteAt(p []byte, off int64) (int, error) {
+	n, err := s.f.WriteAt(p, off)
+
+	s.dirty += n
+	if s.dirty >= writebackBytes {
+		s.dirty = 0
+		_ = unix.SyncFileRange(int(s.f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // Finish reports any error
+	}
+	return n, err
+}
 
 // Finish implements Sink.
 func (s *File) Finish(size int64) error {

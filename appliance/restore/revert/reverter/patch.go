@@ -70,6 +70,8 @@ type patch struct {
 	file    vfs.File
 	size    int64 // of the file
 	covered int64 // bytes of volumes that its entries cover
+
+	submitted int64 // bytes of the file whose writeback has begun, so that the final sync is short
 }
 
 // add appends a write, if the disk still has space to apply the whole patch. The group keeps both
@@ -90,6 +92,11 @@ func (p *patch) add(w write) error {
 
 	n, err := p.file.WriteAt(w.encode(), p.size)
 	p.size += int64(n)
+
+	if unwritten := p.size - p.submitted; unwritten >= dataBytesMax {
+		p.file.StartWriteback(p.submitted, unwritten)
+		p.submitted = p.size
+	}
 	return err
 }
 
