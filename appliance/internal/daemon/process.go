@@ -209,6 +209,14 @@ func InParallel(n int, f func(i int)) {
 	running.Wait()
 }
 
+// Together makes independent calls at the same time, so that they share their round trips. It waits
+// for all of them, and returns the error of the first one in the list that has failed.
+func Together(calls ...func() error) error {
+	errs := make([]error, len(calls))
+	InParallel(len(calls), func(i int) { errs[i] = calls[i]() })
+	return cmp.Or(errs...)
+}
+
 // ErrRestart is passed to Fail to have the role restarted at the same addresses.
 var ErrRestart = errors.New("the role is restarting")
 

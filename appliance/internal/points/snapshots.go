@@ -1,7 +1,6 @@
 package points
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -221,7 +220,11 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkDeletable(ctx, groupPoint{name, p}, point), s.checkNotInMoment(ctx, name, p)); err != nil {
+
+	err = daemon.Together(
+		func() error { return s.checkDeletable(ctx, groupPoint{name, p}, point) },
+		func() error { return s.checkNotInMoment(ctx, name, p) })
+	if err != nil {
 		return err
 	}
 	return s.drop(ctx, groupPoint{name, p}, byRequest)
@@ -394,12 +397,14 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 	}
 	defer release()
 
-	if err = s.checkNotInMoment(ctx, g.Name, p); err == nil && name != "" {
-		err = g.CheckPointNameFree(ctx, g.Path.ID(), name)
+	checks := []func() error{func() error { return s.checkNotInMoment(ctx, g.Name, p) }}
+	if name != "" {
+		checks = append(checks, func() error { return g.CheckPointNameFree(ctx, g.Path.ID(), name) })
 	}
-	if err != nil {
+	if err := daemon.Together(checks...); err != nil {
 		return err
 	}
+
 	if _, err := s.cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
 		return apierr.FromCluster(err)
 	}
