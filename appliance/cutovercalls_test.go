@@ -12,10 +12,11 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A cutover holds writes for at most 10 round trips, however many volumes the group has. Two of them
-// are left for the shipper, whose upload and commit of the last point are not counted here.
+// A cutover holds writes for at most 10 round trips, however many volumes the group has. Five of them
+// are left for the shipper, whose calls are not counted here: it may have to send changed settings, and
+// to upload and commit both the point that is under way and the last one.
 func TestCutoverRoundTrips(t *testing.T) {
-	const most, attempts = 8, 5
+	const most, attempts = 5, 5
 	for name, in := range map[string]api.MigrationStart{"to disks": {}, "handover": {Handover: true}} {
 		t.Run(name, func(t *testing.T) {
 			// On a busy computer, a call may be answered before a concurrent one has begun. That only

@@ -200,8 +200,7 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 		return c.awaitIngest(ctx, point)
 	}
 
-	_, err = c.g.AwaitAllDisks(ctx, point, c.report)
-	return err
+	return c.g.AwaitAllDisks(ctx, point, c.report)
 }
 
 // awaitIngest waits until the provider has verified point or a later one.
@@ -312,8 +311,7 @@ func (c *cutover) withHoldLimit(ctx context.Context) (context.Context, context.C
 }
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
-	// The gate keeps volumes from being added. Standby disks are checked below, when the cluster has
-	// listed them anyway.
+	// The gate keeps volumes from being added. Verify checks the standby disks.
 	if len(disks) == 0 {
 		if err := c.matchDestinations(nil, nil); err != nil {
 			return "", err
@@ -349,25 +347,34 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 		return fmt.Sprint(end), c.awaitIngest(ctx, point)
 	}
 
-	have, err := c.g.AwaitAllDisks(ctx, point, c.report)
+	return fmt.Sprint(end), c.g.AwaitAllDisks(ctx, point, c.report)
+}
+
+// verifyDisks returns an error unless every volume has its disks of the migration, and these are
+// exactly at the last point.
+func (c *cutover) verifyDisks(ctx context.Context, disks []migrate.Disk, point string) error {
+	if len(disks) == 0 {
+		return nil
+	}
+
+	have, err := c.g.Disks.List(ctx)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if err := c.matchDestinations(disks, have); err != nil {
-		return "", err
+		return err
 	}
 
 	for _, v := range c.g.Path.Volumes() {
 		if err := allShow(have, disks, v.Name(), point); err != nil {
-			return "", err
+			return err
 		}
 	}
-
-	return fmt.Sprint(end), nil
+	return nil
 }
 
 // allShow returns an error if one of the migration's disks of the volume is not exactly at point.
-func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.Point) error {
+func allShow(have []api.Disk, disks []migrate.Disk, volume, point string) error {
 	for _, d := range disks {
 		if d.Volume != volume {
 			continue
@@ -376,8 +383,8 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 		if i < 0 {
 			return fmt.Errorf("%w: standby disk %s of volume %s is no longer attached", api.ErrConflict, d.Place, volume)
 		}
-		if h := have[i]; h.State != "clean" || h.Point.End != uint64(point.End) {
-			return fmt.Errorf("%w: disk %s of volume %s is %s at %d, not clean at %d", api.ErrConflict, d.Place, volume, h.State, h.Point.End, point.End)
+		if h := have[i]; h.State != "clean" || fmt.Sprint(h.Point.End) != point {
+			return fmt.Errorf("%w: disk %s of volume %s is %s at %d, not clean at %s", api.ErrConflict, d.Place, volume, h.State, h.Point.End, point)
 		}
 	}
 
@@ -386,17 +393,16 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 
 // Verify checks the destination, and then, as close to the fence as possible, that a protected
 // machine has not written since its last round.
-func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
-	var wholeErr, disksErr error
-	var checking sync.WaitGroup
-	checking.Go(func() { wholeErr = c.checkWhole(ctx) })
-	if c.to == nil {
-		checking.Go(func() { disksErr = c.g.CheckDisksWhole(ctx) })
+func (c *cutover) Verify(ctx context.Context, disks []migrate.Disk, point string) error {
+	checks := []func() error{
+		func() error { return c.verifyDisks(ctx, disks, point) },
+		func() error { return c.verifyDestination(ctx, point) },
+		func() error { return c.checkWhole(ctx) },
 	}
-
-	err := c.verifyDestination(ctx, point)
-	checking.Wait()
-	if err := cmp.Or(err, wholeErr, disksErr); err != nil || c.g.Protector() == nil {
+	if c.to == nil {
+		checks = append(checks, func() error { return c.g.CheckDisksWhole(ctx) })
+	}
+	if err := daemon.Together(checks...); err != nil || c.g.Protector() == nil {
 		return err
 	}
 

@@ -124,16 +124,30 @@ func (g *Group) CheckCommitting() error {
 // returns the disks. It fails if a disk needs an operator.
 func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, report func(api.Progress),
 	volumes ...ident.VolumeID) ([]api.Disk, error) {
-	return g.awaitDisks(ctx, point, func(ctx context.Context) ([]api.Disk, error) { return g.DisksOf(ctx, volumes...) }, report)
+	list := func(ctx context.Context, _ bool) ([]api.Disk, error) { return g.DisksOf(ctx, volumes...) }
+	return g.awaitDisks(ctx, point, list, report)
 }
 
-// AwaitAllDisks is like AwaitDisks for all volumes, and needs no more round trips than that.
-func (g *Group) AwaitAllDisks(ctx context.Context, point ident.Point, report func(api.Progress)) ([]api.Disk, error) {
-	return g.awaitDisks(ctx, point, g.Disks.List, report)
+// AwaitAllDisks is like AwaitDisks for all volumes. It returns no disks, and so takes only one round
+// trip if they follow quickly.
+func (g *Group) AwaitAllDisks(ctx context.Context, point ident.Point, report func(api.Progress)) error {
+	list := func(ctx context.Context, arrived bool) ([]api.Disk, error) {
+		if arrived {
+			return nil, nil
+		}
+		return g.Disks.List(ctx)
+	}
+
+	_, err := g.awaitDisks(ctx, point, list, report)
+	return err
 }
 
-// awaitDisks waits for the disks that list requests from the cluster.
-func (g *Group) awaitDisks(ctx context.Context, point ident.Point, list func(context.Context) ([]api.Disk, error),
+// diskLister requests disks from the cluster. arrived says that all of the group's disks have reached
+// the awaited point.
+type diskLister func(ctx context.Context, arrived bool) ([]api.Disk, error)
+
+// awaitDisks waits for the disks that list returns.
+func (g *Group) awaitDisks(ctx context.Context, point ident.Point, list diskLister,
 	report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk has been unreachable; zero if none is
 	var said lastRefusal
@@ -142,7 +156,7 @@ func (g *Group) awaitDisks(ctx context.Context, point ident.Point, list func(con
 	for {
 		point = g.PointOrResent(point)
 		all := g.confirm(ctx, point, true) == nil
-		disks, listErr := list(ctx)
+		disks, listErr := list(ctx, all)
 		switch {
 		case listErr == nil && all:
 			return disks, nil
