@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -69,9 +70,9 @@ func TestMomentRoundTrips(t *testing.T) {
 	})
 }
 
-// A revert of all volumes compares them in turn, but waits for their standby disks together.
-func TestRevertWaitsOnceForAllDisks(t *testing.T) {
-	const size = 12
+// A revert of all volumes lists their changes together, and waits for their standby disks together.
+func TestRevertRoundTrips(t *testing.T) {
+	const size = 32
 	c := testConfig(t)
 	for i := range size {
 		c.Volumes = append(c.Volumes, config.Volume{Name: fmt.Sprint("v", i), Size: 1 << 20})
@@ -86,7 +87,11 @@ func TestRevertWaitsOnceForAllDisks(t *testing.T) {
 		put(t, s, "v0", blockOf(2), 0)
 	}
 
-	wantRoundTrips(t, "revert", 3*size+4, change, func(ctx context.Context, name string) error {
+	wantRoundTrips(t, "preview", size/2, change, func(ctx context.Context, name string) error {
+		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name, DryRun: true}, quiet)
+		return err
+	})
+	wantRoundTrips(t, "revert", size, change, func(ctx context.Context, name string) error {
 		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name}, quiet)
 		return err
 	})
@@ -143,8 +148,43 @@ func TestPointRoundTrips(t *testing.T) {
 		_, err := s.points.Snapshot(ctx, api.DefaultGroup, name)
 		return err
 	})
+	wantRoundTrips(t, "rename", 4, change, func(ctx context.Context, name string) error {
+		_, err := s.points.NameSnapshot(ctx, api.DefaultGroup, name, api.SnapshotName{Name: name + "-new"})
+		return err
+	})
+	wantRoundTrips(t, "delete", 4, change, func(ctx context.Context, name string) error {
+		return s.points.DeleteSnapshot(ctx, api.DefaultGroup, name)
+	})
 	wantRoundTrips(t, "revert", 16, change, func(ctx context.Context, name string) error {
 		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name, Volume: "v"}, quiet)
+		return err
+	})
+}
+
+// The command at the home gateway checks every group twice: to show the effects, and to confirm them.
+func TestFailbackChecksShareRoundTrips(t *testing.T) {
+	const size = 8
+	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+	for i := range size - 1 {
+		name := fmt.Sprint("v", i)
+		ok(x.g1.gateway.CreateGroup(ctx, api.GroupCreate{Name: name}))
+		ok(x.g1.volumes.CreateVolume(ctx, api.VolumeCreate{Name: name, Size: 1 << 20, Group: name}))
+		put(t, x.g1, name, blockOf(1), 0)
+		ok(x.g1.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: name, Kind: "raw", Place: filepath.Join(x.dir, name)}))
+		ok(x.g1.verifier.Wait(ctx, name, quiet))
+	}
+
+	away := api.FailoverGroupsRequest{Groups: []string{"g1"}, Force: true, Serve: true, Gateway: "g2"}
+	ok(x.node.failovers.FailoverGroups(ctx, away, quiet))
+
+	scope := api.FailbackScope{Machine: "g1"}
+	ok(x.node.failbacks.RequestFailback(ctx, api.FailbackRequest{FailbackScope: scope, Hold: true}))
+
+	wantRoundTrips(t, "check", 2*size, func(string) {}, func(ctx context.Context, _ string) error {
+		run, err := x.g1.failbacks.RequestFailback(ctx, api.FailbackRequest{FailbackScope: scope})
+		if err == nil && len(run.Effects) != size {
+			t.Errorf("the effects are %q, want one for each of %d groups", run.Effects, size)
+		}
 		return err
 	})
 }

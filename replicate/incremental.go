@@ -211,11 +211,13 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 			Size:   v.Size,
 			State:  v.State,
 		}, nearVolume{s.opt.Near, v.ID})
+	}
 
-		if !since.IsZero() {
-			changes[i], _ = sources[i].ChangesSince(ctx, rpc.FromPoint(since)) // a full comparison finds the changes too
-		}
+	if !since.IsZero() {
+		changes = blocksync.ChangesOfEach(ctx, sources, rpc.FromPoint(since))
+	}
 
+	for i, v := range o.Volumes {
 		if changes[i] != nil {
 			total += changes[i].Bytes
 		} else {

@@ -26,8 +26,12 @@ const (
 // than a small one, and its cost for each machine stays the same.
 const spacingPerMachine = 4 * time.Millisecond
 
-// parallelReads limits the tasks of a daemon that read whole disks at a time.
-const parallelReads = 4
+// The limits of a daemon's tasks that compare or copy at the same time. Those of VMs read whole disks.
+// Those of attached volumes mostly wait for the cluster, but each may hold about 30 MB of hashes.
+const (
+	parallelVMs    = 4
+	parallelGroups = 8
+)
 
 var retryDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 
@@ -45,7 +49,8 @@ type Agent struct {
 	exchange Exchanger
 	execute  Executor
 	wake     chan struct{}
-	reads    chan struct{} // a semaphore for parallelReads
+	vms      chan struct{} // a semaphore for parallelVMs
+	groups   chan struct{} // a semaphore for parallelGroups
 	sending  chan struct{} // holds a value during an exchange, so that reports arrive in their order
 
 	mu       sync.Mutex
@@ -74,7 +79,8 @@ func NewAgent(exchange Exchanger, execute Executor) *Agent {
 		exchange: exchange,
 		execute:  execute,
 		wake:     make(chan struct{}, 1),
-		reads:    make(chan struct{}, parallelReads),
+		vms:      make(chan struct{}, parallelVMs),
+		groups:   make(chan struct{}, parallelGroups),
 		sending:  make(chan struct{}, 1),
 		attempts: map[string]*attempt{},
 	}
@@ -300,9 +306,14 @@ func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s Sta
 
 func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
 	if slices.Contains([]Task{Compare, Save, Copy, CatchUp, Adopt}, at.order.Task) {
+		turns := a.vms
+		if at.order.Served {
+			turns = a.groups
+		}
+
 		select {
-		case a.reads <- struct{}{}:
-			defer func() { <-a.reads }()
+		case turns <- struct{}{}:
+			defer func() { <-turns }()
 		case <-ctx.Done():
 			return Result{}, ctx.Err()
 		}

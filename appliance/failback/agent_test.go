@@ -2,6 +2,7 @@ package failback
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,6 +65,36 @@ func TestAuthorizationIsNotOvertaken(t *testing.T) {
 			if recordedAsWaiting.Load() || !comparing.Load() {
 				t.Errorf("%s was delayed: waits for the authorization: %v; compares: %v",
 					delayed, recordedAsWaiting.Load(), comparing.Load())
+			}
+		})
+	}
+}
+
+// Groups of attached volumes mostly wait for the cluster, so more of them work at a time than VMs.
+func TestTasksAtATime(t *testing.T) {
+	for served, want := range map[bool]int32{false: parallelVMs, true: parallelGroups} {
+		synctest.Test(t, func(t *testing.T) {
+			var orders []Order
+			for i := range 2 * parallelGroups {
+				facts := Facts{Group: fmt.Sprint("g", i), Served: served}
+				orders = append(orders, Order{Failback: "first", Role: AtHome, Task: Save, Facts: facts})
+			}
+			exchange := func(context.Context, Report) (State, error) { return State{Version: "1", Orders: orders}, nil }
+
+			var working atomic.Int32
+			agent := NewAgent(exchange, func(ctx context.Context, _ Order, _ func(api.Progress)) (Result, error) {
+				working.Add(1)
+				<-ctx.Done()
+				return Result{}, ctx.Err()
+			})
+
+			var running sync.WaitGroup
+			t.Cleanup(running.Wait)
+			running.Go(func() { agent.Run(t.Context()) })
+			synctest.Wait()
+
+			if got := working.Load(); got != want {
+				t.Errorf("served %v: %d tasks work at a time, want %d", served, got, want)
 			}
 		})
 	}

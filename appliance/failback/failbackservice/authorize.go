@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/failback"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -158,15 +159,25 @@ func confirmed(run *api.FailbackRun, in api.FailbackRequest, digest string) (boo
 func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders []failback.Order, in api.FailbackRequest) (proposals []proposal, _ error) {
 	run.Effects, run.Confirmation = nil, ""
 
+	// Each proposal takes several round trips, which the orders share.
+	type outcome struct {
+		proposal proposal
+		needed   bool
+		err      error
+	}
+	outcomes := make([]outcome, len(orders))
+	daemon.InParallel(len(orders), func(i int) {
+		out := &outcomes[i]
+		out.needed, out.err = s.needsPermit(orders[i], in)
+		if out.needed {
+			out.proposal, out.err = s.propose(ctx, orders[i], in)
+		}
+	})
+
 	var plans []vmrestore.Plan
 	var refusals error
-	for _, o := range orders {
-		needed, err := s.needsPermit(o, in)
-		var p proposal
-		if needed {
-			p, err = s.propose(ctx, o, in)
-		}
-
+	for i, o := range orders {
+		p, needed, err := outcomes[i].proposal, outcomes[i].needed, outcomes[i].err
 		switch {
 		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable) || errors.Is(err, errStillProtected)):
 			return nil, fmt.Errorf("%s: %w", o.Subject(), err)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -99,13 +98,9 @@ func (s homeVolumes) check(ctx context.Context, g *group.Group, from ident.Group
 		return h, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
 	}
 
-	// Both checks ask the cluster, so they share their round trips.
-	var restorableErr error
-	var checking sync.WaitGroup
-	checking.Go(func() { restorableErr = g.Shared.Owner.CheckRestorable(ctx, g.Home, from) })
-	fitsErr := restoregroup.CheckFits(ctx, g, h)
-	checking.Wait()
-	return h, cmp.Or(restorableErr, fitsErr)
+	return h, daemon.Together(
+		func() error { return g.Shared.Owner.CheckRestorable(ctx, g.Home, from) },
+		func() error { return restoregroup.CheckFits(ctx, g, h) })
 }
 
 // awaitReadOnly gives a gateway that has just started or reconnected the time to learn that it has

@@ -6,10 +6,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
@@ -64,11 +66,14 @@ func CheckFits(ctx context.Context, g *group.Group, h replicate.Head) error {
 		return err
 	}
 
-	need := hashBytes(g) + g.Path.Pending().Bytes
-	for _, there := range h.Volumes {
+	var need atomic.Int64
+	need.Store(hashBytes(g) + g.Path.Pending().Bytes)
+	daemon.InParallel(len(h.Volumes), func(i int) {
+		there := h.Volumes[i]
 		if there.Partial {
-			continue
+			return
 		}
+
 		source := g.Remote.Source(h.Point, there, nil)
 		var changed int64 // after an error, too, the rounds check each write
 		if group.VolumeIn(g.Path, there.Volume.String()) == nil {
@@ -76,10 +81,10 @@ func CheckFits(ctx context.Context, g *group.Group, h replicate.Head) error {
 		} else {
 			changed, _ = source.BytesChangedSince(ctx, base.GetPoint())
 		}
-		need += changed
-	}
+		need.Add(changed)
+	})
 
-	return freeSpace(g.Home).Check("the failback", need)
+	return freeSpace(g.Home).Check("the failback", need.Load())
 }
 
 // checkDevice returns an error if v has adopted a block device of less than size bytes. v may be

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -166,17 +168,25 @@ func (it item) at(p replicate.RetainedPoint) (chain.VolumeState, bool) {
 func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.RetainedPoint) (api.Revert, error) {
 	items, out, err := r.plan(q)
 	out.DryRun = true
+	if err != nil {
+		return out, err
+	}
 
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(blocksync.VolumesInFlight)
 	for i, it := range items {
 		now, same := it.at(newest)
 		if !same || q.To.Point.Group != newest.Point.Group {
 			out.Volumes[i].Bytes = it.was.Size
 			continue
 		}
-		if out.Volumes[i].Bytes, err = q.Provider.Source(newest.Point, now, nil).BytesChangedSince(ctx, rpc.FromPoint(q.To.Point)); err != nil {
-			return out, err
-		}
+
+		asking.Go(func() (err error) {
+			source := q.Provider.Source(newest.Point, now, nil)
+			out.Volumes[i].Bytes, err = source.BytesChangedSince(ctx, rpc.FromPoint(q.To.Point))
+			return err
+		})
 	}
 
-	return out, err
+	return out, asking.Wait()
 }

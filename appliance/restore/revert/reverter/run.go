@@ -116,8 +116,9 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 	defer f.Close()
 
 	p := &patch{fs: r.opt.Files.FS(), dir: r.opt.Dir, file: f}
+	changes := changesUpTo(ctx, q, items, present)
 	for i, it := range items {
-		if told[i].Bytes, err = it.fetch(ctx, q, present, p); err != nil {
+		if told[i].Bytes, err = it.fetch(ctx, q, changes[i], p); err != nil {
 			return rec, fmt.Errorf("nothing was reverted: volume %s: %w", it.was.Name, err)
 		}
 		rec.Volumes = append(rec.Volumes, it.id)
@@ -218,11 +219,29 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 	return made, nil
 }
 
+// changesUpTo returns what has changed in each volume between the revert's point and present, which
+// is the volumes' current state. The result is nil for a volume whose changes are unknown.
+func changesUpTo(ctx context.Context, q Request, items []item, present replicate.RetainedPoint) []*blocksync.Changes {
+	sources := make([]*blocksync.Source, len(items))
+	for i, it := range items {
+		if now, same := it.at(present); same {
+			sources[i] = q.Provider.Source(present.Point, now, nil)
+		}
+	}
+
+	all := blocksync.ChangesOfEach(ctx, sources, rpc.FromPoint(q.To.Point))
+	for i, changes := range all {
+		if changes != nil {
+			changes.State = sources[i].State()
+		}
+	}
+	return all
+}
+
 // fetch adds the volume's differences to p, and returns their size in bytes. It compares only the
-// ranges that changed up to the point present, which is the volume's current state. It compares the
-// whole volume if those ranges are unknown or incomplete. It also does so for a single volume
+// changes, or the whole volume if they are nil or incomplete. It also does so for a single volume
 // without changes, because such a revert can only be meant to repair damage on the gateway.
-func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedPoint, p *patch) (differ int64, err error) {
+func (it item) fetch(ctx context.Context, q Request, changes *blocksync.Changes, p *patch) (differ int64, err error) {
 	source, dst := q.Provider.Source(q.To.Point, it.was, nil), it.destination()
 	var writing sync.Mutex
 	dst.Write = func(off, n int64, data []byte) error {
@@ -238,13 +257,10 @@ func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedP
 		q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
 	}
 
-	if now, same := it.at(present); same {
-		changes, err := q.Provider.Source(present.Point, now, nil).ChangesSince(ctx, rpc.FromPoint(q.To.Point))
-		if err == nil && (changes.Bytes > 0 || q.Volume == "") {
-			changes.State, total = now.State, changes.Bytes
-			if err := source.Sync(ctx, dst, changes); !errors.Is(err, blocksync.ErrMismatch) {
-				return differ, err
-			}
+	if changes != nil && (changes.Bytes > 0 || q.Volume == "") {
+		total = changes.Bytes
+		if err := source.Sync(ctx, dst, changes); !errors.Is(err, blocksync.ErrMismatch) {
+			return differ, err
 		}
 	}
 
