@@ -100,14 +100,23 @@ func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.Migrati
 		return plan, m, err
 	}
 
-	loading, end := context.WithCancel(ctx)
+	defer startLoad(ctx, s.uri, c.load)()
+	return cutOver(ctx, d, in)
+}
+
+// startLoad has fio write to a volume that is about to be cut over, until stop is called.
+func startLoad(ctx context.Context, uri string, load cell) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = runFio(loading, s.uri, c.load, 600) // fio fails when the cutover removes its volume
+		_, _ = runFio(ctx, uri, load, 600) // fio fails when the cutover removes its volume
 	}()
-	defer func() { end(); <-ended }()
-	return cutOver(ctx, d, in)
+
+	return func() {
+		cancel()
+		<-ended
+	}
 }
 
 func cutOver(ctx context.Context, d *harness.Daemon, in api.MigrationStart) (plan api.MigrationPlan, m api.Migration, err error) {

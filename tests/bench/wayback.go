@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/tests/harness"
 )
 
@@ -118,18 +119,52 @@ func (w *wayBack) measureBulk(bytes int64) {
 	w.expectImage(w.path("export.raw"))
 	w.run("rm", w.path("export.raw"))
 
-	w.measure("Revert", bytes, func() { w.weir("gw1", "restore", "v", "--at", "a", "--yes") })
-	w.expectImage(w.uri("v"))
-	w.weir("gw1", "wait", "v")
+	w.revert(bytes)
 
 	w.do(func() error { return w.daemons["gw1"].Kill() })
 	w.run("rm", "-r", w.path("gw1"))
 	w.startHome()
+	w.weir("gw1", "cluster", "status") // the new gateway has reached the node
 	w.timeOperation("Restore of a group", bytes, func() { w.weir("gw1", "group", "restore", "main", "--from", "gw1/main") })
 	w.expectImage(w.uri("v"))
 
 	w.wipe()
 	w.failBack(bytes)
+}
+
+// revert adds two rows, because hosts can attach the volume before the command has ended.
+func (w *wayBack) revert(bytes int64) {
+	var began time.Time
+	w.measure("Revert, until the standby disk has it", bytes, func() {
+		began = time.Now()
+		w.weir("gw1", "restore", "v", "--at", "a", "--yes")
+	})
+
+	took := w.timeOfEvent("revert.done").Sub(began).Seconds()
+	w.addRow("Revert, until hosts can attach", took, noFigure, w.secondsFor(bytes), w.ratio(took, bytes))
+
+	w.expectImage(w.uri("v"))
+	w.weir("gw1", "wait", "v")
+}
+
+// timeOfEvent returns when the home gateway has first published an event of the given kind.
+func (w *wayBack) timeOfEvent(kind string) (at time.Time) {
+	w.do(func() error {
+		ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+		defer cancel()
+
+		err := w.daemons["gw1"].Client.Events(ctx, func(e api.Event) {
+			if e.Kind == kind && at.IsZero() {
+				at = e.Time
+				cancel()
+			}
+		}, nil)
+		if at.IsZero() {
+			return errors.Join(fmt.Errorf("the gateway has no event %s", kind), err)
+		}
+		return nil
+	})
+	return at
 }
 
 // failBack writes the image at the standby site, and times its copy to the home site.
@@ -141,6 +176,7 @@ func (w *wayBack) failBack(bytes int64) {
 	w.write("gw2", "nbd://"+standbyNBD+"/v")
 
 	w.weir("p1", "failback", "v", "--hold")
+	w.weir("gw1", "failback", "v", "--dry-run") // the idle gateway has noticed the failover
 	w.timeOperation("Failback", bytes, func() { w.weir("gw1", "failback", "v", "--yes") })
 	w.weir("p1", "failback", "v")
 	w.expectImage(w.uri("v"))
@@ -180,7 +216,10 @@ func (w *wayBack) readAsHost() error {
 	return errors.Join(w.err, host.Close())
 }
 
-// cutOver adds a row for the time during which a cutover holds writes.
+// cutoverHost keeps a point under way, as a host that is in use does.
+var cutoverHost = cell{"light", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--rate_iops=50", "--size=64m"}}
+
+// cutOver adds a row for the time during which a cutover holds the writes of a host.
 func (w *wayBack) cutOver() {
 	w.write("gw1", w.uri("v"))
 	w.weir("gw1", "migrate", "start", "v", "--wait")
@@ -188,13 +227,25 @@ func (w *wayBack) cutOver() {
 	var m api.Migration
 	w.do(func() error {
 		return w.open.limited(func(ctx context.Context) (err error) {
+			defer startLoad(ctx, w.uri("v"), cutoverHost)()
+			if err := backoff.Sleep(ctx, 3*time.Second); err != nil {
+				return err
+			}
+
 			m, err = w.daemons["gw1"].Client.Cutover(ctx, "main", nil)
 			return err
 		})
 	})
 
-	w.expectImage(w.path("standby.raw"))
-	w.addRow("A cutover holds writes", m.Downtime, noFigure, noFigure, noFigure)
+	w.run("qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", w.uri("v"), w.path("standby.raw"))
+	w.do(func() error {
+		if _, differs := harness.Run(w.ctx, "cmp", w.path("image.raw"), w.path("standby.raw")); differs == nil {
+			return errors.New("the host has not written before the cutover")
+		}
+		return nil
+	})
+
+	w.addRow("A cutover holds the writes of a host", m.Downtime, noFigure, noFigure, noFigure)
 }
 
 // setUp adds a large file of random data to the tree, replicates the tree's image, and creates the
@@ -283,13 +334,21 @@ func (w *wayBack) timeOperation(name string, bytes int64, operation func()) {
 	})
 	took, carried := time.Since(began).Seconds(), w.open.bytes()-before
 
-	secondsFor := func(n int64) float64 { return float64(n) * 8e-6 / w.line.shape.Mbit }
-	allowed, ratio := secondsFor(carried), noFigure
-	if bytes > 0 {
-		allowed = secondsFor(bytes)
-		ratio = fmt.Sprintf("%.2f", took/allowed)
+	megabytes := fmt.Sprintf("%.1f", float64(carried)/1e6)
+	if bytes == 0 {
+		w.addRow(name, took, megabytes, w.secondsFor(carried), noFigure)
+		return
 	}
-	w.addRow(name, took, fmt.Sprintf("%.1f", float64(carried)/1e6), fmt.Sprintf("%.1f", allowed), ratio)
+	w.addRow(name, took, megabytes, w.secondsFor(bytes), w.ratio(took, bytes))
+}
+
+// allowed returns the seconds that the line's rate needs for some bytes.
+func (w *wayBack) allowed(bytes int64) float64 { return float64(bytes) * 8e-6 / w.line.shape.Mbit }
+
+func (w *wayBack) secondsFor(bytes int64) string { return fmt.Sprintf("%.1f", w.allowed(bytes)) }
+
+func (w *wayBack) ratio(seconds float64, bytes int64) string {
+	return fmt.Sprintf("%.2f", seconds/w.allowed(bytes))
 }
 
 func (w *wayBack) addRow(name string, seconds float64, rest ...string) {
