@@ -155,12 +155,16 @@ func changeBetween(before, after sample) string {
 	return api.VersionChanged
 }
 
-// midpoint returns the middle one of the ends of seconds that lie strictly between two times, and
-// how many halvings they need at most. steps is 0 if there is none.
-func midpoint(after, before time.Time) (middle time.Time, steps int64) {
-	first, last := after.Add(1).Unix(), before.Unix()-1
-	if first > last {
-		return time.Time{}, 0
-	}
-	return time.Unix((first+last)/2, int64(time.Second-1)), int64(bits.Len64(uint64(last - first + 1)))
-}
+// gap is a run of seconds, in Unix time, at whose ends the journal has not been read.
+type gap struct{ first, last int64 }
+
+// gapBetween returns the seconds that end strictly between two times.
+func gapBetween(after, before time.Time) gap { return gap{after.Add(1).Unix(), before.Unix() - 1} }
+
+func (g gap) seconds() int64 { return max(g.last-g.first+1, 0) }
+
+// steps returns how many halvings the gap needs at most.
+func (g gap) steps() int64 { return int64(bits.Len64(uint64(g.seconds()))) }
+
+// middle returns the end of the middle second.
+func (g gap) middle() time.Time { return time.Unix((g.first+g.last)/2, int64(time.Second-1)) }

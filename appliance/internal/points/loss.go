@@ -2,12 +2,10 @@ package points
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/pointtime"
 )
 
 const (
@@ -18,9 +16,6 @@ const (
 	// lossPauses is how many pauses the search goes back for the start of a loss. A file that has
 	// changed for longer is in constant use.
 	lossPauses = 15
-
-	// scanSamplesMax limits the memory of a scan, which then has taken hours.
-	scanSamplesMax = 50_000
 )
 
 // sampler reads a path in the journal.
@@ -45,6 +40,17 @@ func (f *lossFinder) probe(ctx context.Context, i int, at time.Time, progress ap
 		return nil
 	}
 
+	seen, until, err := f.read(ctx, i, at, progress)
+	if err != nil {
+		return err
+	}
+
+	f.record(i, seen, until)
+	return nil
+}
+
+// read is sampler.sampleAt with a report of the progress, whose Total counts the remaining reads.
+func (f *lossFinder) read(ctx context.Context, i int, at time.Time, progress api.Progress) (*sample, time.Time, error) {
 	progress.What = "searching the journal"
 	progress.Unit = "points"
 	progress.Done = f.probes
@@ -52,11 +58,11 @@ func (f *lossFinder) probe(ctx context.Context, i int, at time.Time, progress ap
 	f.report(progress)
 	f.probes++
 
-	seen, until, err := f.journal.sampleAt(ctx, f.history, i, at)
-	if err != nil {
-		return err
-	}
+	return f.journal.sampleAt(ctx, f.history, i, at)
+}
 
+// record adds the result of read to the history.
+func (f *lossFinder) record(i int, seen *sample, until time.Time) {
 	if seen != nil {
 		i++
 		f.history = slices.Insert(f.history, i, *seen)
@@ -64,7 +70,6 @@ func (f *lossFinder) probe(ctx context.Context, i int, at time.Time, progress ap
 	if i >= 0 {
 		f.history[i].until = until
 	}
-	return nil
 }
 
 func (f *lossFinder) probeAt(ctx context.Context, at time.Time) error {
@@ -74,39 +79,52 @@ func (f *lossFinder) probeAt(ctx context.Context, at time.Time) error {
 // scan reads the journal from the time since until it finds the path. It halves the longest gaps
 // first, so that it finds a file the sooner the longer that has existed. After each point without
 // the path, it calls next, whose error ends the scan.
+//
+// Such points do not enter the history, because a journal can have millions of them.
 func (f *lossFinder) scan(ctx context.Context, since time.Time, note string, next func(context.Context) error) error {
-	gapAfter := func(i int) (from, to time.Time) {
-		from = f.history[i].until
-		if from.Before(since) {
-			from = since
+	var unread []gap // newest first
+	var seconds int64
+	add := func(g gap) {
+		if g.seconds() > 0 {
+			unread = append(unread, g)
+			seconds += g.seconds()
 		}
-		return from, timeOf(f.history[i+1].point)
+	}
+
+	for i := len(f.history) - 2; i >= 0; i-- {
+		g := gapBetween(f.history[i].until, timeOf(f.history[i+1].point))
+		g.first = max(g.first, since.Unix())
+		add(g)
 	}
 
 	for stepsMin := int64(32); stepsMin > 0; stepsMin-- {
-		for i := len(f.history) - 2; i >= 0; i-- {
-			middle, steps := midpoint(gapAfter(i))
-			if steps < stepsMin {
+		gaps := unread
+		unread = nil
+		for _, g := range gaps {
+			if g.steps() < stepsMin {
+				unread = append(unread, g)
 				continue
 			}
 
-			var seconds int64
-			for j := range len(f.history) - 1 {
-				from, to := gapAfter(j)
-				seconds += max(to.Unix()-from.Add(1).Unix(), 0)
-			}
-
-			err := f.probe(ctx, i, middle, api.Progress{Total: seconds, Note: note})
-			if err != nil || f.history[i+1].exists() {
+			at := g.middle()
+			i := f.history.at(at)
+			seen, until, err := f.read(ctx, i, at, api.Progress{Total: seconds, Note: note})
+			if err != nil {
 				return err
+			}
+			if seen != nil && seen.exists() {
+				f.record(i, seen, until)
+				return nil
 			}
 			if err := next(ctx); err != nil {
 				return err
 			}
 
-			if len(f.history) > scanSamplesMax {
-				return api.Advise(fmt.Errorf("%w: the path is in none of %d points of the journal since %s", api.ErrNotFound,
-					len(f.history), since.Format(pointtime.WithOffset)), "search before a time at which the file existed")
+			// Without a sample, the journal has no point between the stored one and this time.
+			seconds -= g.seconds()
+			add(gap{until.Add(1).Unix(), g.last})
+			if seen != nil {
+				add(gap{g.first, min(timeOf(seen.point).Unix(), at.Unix()) - 1})
 			}
 		}
 	}
@@ -122,11 +140,11 @@ func (f *lossFinder) narrow(ctx context.Context, choose func(history) int) (int,
 			return -1, nil
 		}
 
-		middle, steps := midpoint(f.history[i].until, timeOf(f.history[i+1].point))
-		if steps == 0 {
+		unread := gapBetween(f.history[i].until, timeOf(f.history[i+1].point))
+		if unread.seconds() == 0 {
 			return i, nil
 		}
-		if err := f.probe(ctx, i, middle, api.Progress{Total: steps}); err != nil {
+		if err := f.probe(ctx, i, unread.middle(), api.Progress{Total: unread.steps()}); err != nil {
 			return -1, err
 		}
 	}

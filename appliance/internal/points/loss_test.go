@@ -162,6 +162,47 @@ func TestSearchFindsTheLastGoodVersion(t *testing.T) {
 	}
 }
 
+// sparseJournal has a point only every few seconds.
+type sparseJournal struct {
+	fileLife
+	every int
+}
+
+func (j sparseJournal) sampleAt(ctx context.Context, h history, i int, at time.Time) (*sample, time.Time, error) {
+	second := int(at.Unix()) / j.every * j.every
+	seen, _, err := j.fileLife.sampleAt(ctx, h, i, time.Unix(int64(second), 5e8))
+	return seen, time.Unix(int64(second+j.every), -1), err
+}
+
+// The file is in one point, which the scan reaches late. It must read no point twice, and keep
+// none of those without the file.
+func TestScanReadsTheWholeJournal(t *testing.T) {
+	const points = 1 << 17
+	for _, every := range []int{1, 7} {
+		var life fileLife
+		life.set(-1, every)
+		life.set(100, every)
+		life.set(-1, (points-2)*every+1)
+
+		var last api.Progress
+		f := &lossFinder{
+			history: history{life.sample(0), life.sample(len(life) - 1)},
+			journal: sparseJournal{life, every},
+			report:  func(p api.Progress) { last = p },
+		}
+		if err := f.scan(t.Context(), time.Unix(0, 0), "", func(context.Context) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+
+		if len(f.history) != 3 || !f.history[1].exists() {
+			t.Errorf("a point every %d s: %d samples, and the file is %+v", every, len(f.history), f.history.newestExisting())
+		}
+		if f.probes < points/3 || f.probes > points || last.Done >= last.Total {
+			t.Errorf("a point every %d s: %d reads of %d points, and the progress %+v", every, f.probes, points, last)
+		}
+	}
+}
+
 func TestCandidatesOfHostPaths(t *testing.T) {
 	for typed, want := range map[string][]string{
 		"/mnt/files/a.txt ":  {"/mnt/files/a.txt", "/files/a.txt", "/a.txt"},

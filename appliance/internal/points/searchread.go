@@ -252,9 +252,9 @@ func (s *fileSearch) sampleAt(ctx context.Context, h history, i int, at time.Tim
 		return nil, at, ctx.Err()
 	case err != nil:
 		s.noteUnreadable(err)
-		return nil, at, nil
-	case !seen.exists():
-		p.Volumes = nil // a scan keeps thousands of samples
+		if !s.isScanning { // to a scan it is a miss, so that the points before it are still read
+			return nil, at, nil
+		}
 	}
 	return &seen, until, nil
 }
