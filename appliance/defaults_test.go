@@ -40,6 +40,35 @@ func TestNewNodeHasMinimumRetention(t *testing.T) {
 	}
 }
 
+func TestRuleSaysThatTheMinimumKeepsTheJournal(t *testing.T) {
+	node, gateway := startWithDefaults(t)
+	withJournal := func(seconds uint32) api.RetentionSet {
+		return api.RetentionSet{Retention: api.Retention{Daily: 7, JournalSeconds: seconds}}
+	}
+
+	for i, step := range []struct {
+		at      *System
+		in      api.RetentionSet
+		seconds uint32
+		longer  bool
+	}{
+		{gateway, withJournal(48 * 3600), 48 * 3600, false},
+		{gateway, withJournal(0), 48 * 3600, true},
+		{gateway, api.RetentionSet{Default: true}, 48 * 3600, true},
+		{node, withJournal(0), 0, false},
+	} {
+		plan, err := step.at.policies.SetRetention(t.Context(), "main", step.in)
+		if err != nil || plan.Retention.JournalSeconds != step.seconds || (plan.JournalNote() != "") != step.longer {
+			t.Errorf("step %d: %+v, %v", i, plan, err)
+		}
+
+		now, err := node.policies.Retention(t.Context(), "main")
+		if err != nil || now.Retention != plan.Retention || now.Default != plan.Default {
+			t.Errorf("step %d has announced %+v, but the group has %+v: %v", i, plan, now, err)
+		}
+	}
+}
+
 func TestNewNodeLimitsPlacesOfDisks(t *testing.T) {
 	ctx, ok, refused := t.Context(), ending(t, nil), ending(t, api.ErrInvalid)
 	node, gateway := startWithDefaults(t)

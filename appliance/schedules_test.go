@@ -37,6 +37,34 @@ func awaitSnapshots(t *testing.T, s *System, want string) (names []string) {
 	return names
 }
 
+func TestRenameCanKeepTheExpiry(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+
+	created, err := s.points.TakeSnapshot(t.Context(), "main", api.SnapshotCreate{Name: "a", ExpireSeconds: 3600})
+	if err != nil || created.Expires.IsZero() {
+		t.Fatalf("%+v, %v", created, err)
+	}
+
+	for _, step := range []struct {
+		point string
+		in    api.SnapshotName
+		want  time.Time
+	}{
+		{"a", api.SnapshotName{Name: "b", KeepExpiry: true}, created.Expires},
+		{"b", api.SnapshotName{Name: "b", KeepExpiry: true}, created.Expires},
+		{"b", api.SnapshotName{Name: "c"}, time.Time{}},
+		{"c", api.SnapshotName{Name: "a", KeepExpiry: true}, time.Time{}},
+	} {
+		got, err := s.points.NameSnapshot(t.Context(), "main", step.point, step.in)
+		if err != nil || got.Name != step.in.Name || !got.Expires.Equal(step.want) {
+			t.Errorf("%s with %+v: %s expires at %v, want %v: %v", step.point, step.in, got.Name, got.Expires, step.want, err)
+		}
+	}
+}
+
 // TestSchedulesAndExpiry moves the clock through some weeks, with a restart and a failing hook.
 func TestSchedulesAndExpiry(t *testing.T) {
 	const day = 24 * 3600

@@ -121,4 +121,14 @@ type RetentionPlan struct {
 	Locked    uint32     `json:"locked_by_minimum,omitempty" doc:"for a new rule: the points that the minimum retention keeps, whatever the rule is"`
 
 	JournalRemoved JournalPart `json:"journal_removed,omitzero" doc:"for a new rule: the part of the journal that it does not keep"`
+	JournalLonger  bool        `json:"journal_kept_by_minimum,omitempty" doc:"for a new rule: its journal is longer than requested, because a gateway cannot shorten it within the minimum retention"`
+}
+
+// JournalNote says why the rule has a longer journal than requested, or returns "".
+func (p RetentionPlan) JournalNote() string {
+	if !p.JournalLonger {
+		return ""
+	}
+	return "the journal keeps " + journalText(time.Duration(p.Retention.JournalSeconds)*time.Second) +
+		", because a gateway cannot shorten it within the cluster's minimum retention; to shorten it, set the rule at a provider node"
 }

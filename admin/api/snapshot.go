@@ -48,6 +48,7 @@ type SnapshotCreate struct {
 type SnapshotName struct {
 	Name          string `json:"name" doc:"same rules as for a new snapshot; empty: remove the point's name"`
 	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
+	KeepExpiry    bool   `json:"keep_expiry,omitempty" doc:"ignore expire_seconds, and leave the snapshot's expiry as it is"`
 }
 
 // PointRanges lists ranges of a volume at a recovery point, in address order. The bytes between

@@ -34,7 +34,7 @@ var (
 	NameSnapshot = declare[ToPoint[api.SnapshotName], api.Snapshot]("nameSnapshot", "PATCH /groups/{group}/snapshots/{point}", Spec{
 		Summary: "Name an existing point, so that it is kept; with an empty name, the retention rule applies to it again",
 		State:   pointState,
-		// An expiry is not kept, because the purpose of the call is to keep the point.
+		// An expiry is kept only on request, because the purpose of the call is to keep the point.
 		keeps: keeping(GetSnapshot, func(in *ToPoint[api.SnapshotName], now api.Snapshot, _ []byte) {
 			in.Body.Name = now.Name
 		}),

@@ -51,7 +51,7 @@ func points() []describer {
 		}),
 
 		call(calls.SetRetention, func(_ calls.ToGroup[api.RetentionSet], p api.RetentionPlan) Outcome {
-			return ruleSet(p.Retention, len(p.Drops)+p.Unlisted, p.JournalRemoved)
+			return ruleSet(p.Retention, len(p.Drops)+p.Unlisted, p.JournalRemoved).but(p.JournalNote())
 		}),
 		call(calls.SetDefaults, func(_ calls.With[api.DefaultsSet], d api.Defaults) Outcome {
 			return ruleSet(d.Retention, int(d.Drops), d.JournalRemoved)

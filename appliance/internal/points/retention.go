@@ -57,7 +57,8 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 			plan.Locked = seen.GetKept().GetLockedPoints()
 		}
 
-		plan.Default = follows
+		plan.JournalLonger = plan.Retention.JournalSeconds > r.JournalSeconds
+		plan.Default = follows && !plan.JournalLonger
 		if err != nil {
 			return plan, err
 		}

@@ -368,14 +368,16 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 	defer cancel()
 
 	p, err := cluster.FindPoint(lookupCtx, s.cluster.Calls, id.UUID[:], point)
-	switch {
-	case err != nil:
-	case in.Name == p.GetName():
-		err = s.setMomentLifetime(lookupCtx, groupPoint{g.Name, p}, life)
-	default:
-		err = s.rename(lookupCtx, g, p, in.Name, life)
+	if err != nil {
+		return api.Snapshot{}, err
 	}
 
+	switch {
+	case in.Name != p.GetName():
+		err = s.rename(lookupCtx, g, p, in, life)
+	case !in.KeepExpiry:
+		err = s.setMomentLifetime(lookupCtx, groupPoint{g.Name, p}, life)
+	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}
@@ -383,7 +385,8 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 }
 
 // rename gives a point another name, or none.
-func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, name string, life group.Lifetime) error {
+func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, in api.SnapshotName, life group.Lifetime) error {
+	name := in.Name
 	if name != "" && g.Shared.Cloned(g.Path, name) {
 		return api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "choose another name")
 	}
@@ -408,6 +411,10 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 	taken := api.TimeText(describe.Snapshot(g.Name, p, false).Time)
 	g.Event("info", "snapshot.named",
 		fmt.Sprintf("the point of %s is now called %q; its name was %q", taken, name, p.GetName()))
+
+	if in.KeepExpiry && name != "" {
+		return g.MoveExpiry(p.GetName(), name, end)
+	}
 	if err := g.SetLifetime(name, end, life); err != nil {
 		return err
 	}

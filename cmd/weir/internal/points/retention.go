@@ -79,6 +79,9 @@ func confirmRule(c *cobra.Command, d *client.Client, group string, in api.Retent
 
 func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
 	p.Line("group %s keeps %s, and named points", plan.Group, plan.Retention.Text())
+	if note := plan.JournalNote(); note != "" {
+		p.Line("%s", note)
+	}
 	if plan.Locked > 1 {
 		render.Advice(p, "", api.Step(fmt.Sprintf("the minimum retention also keeps %d locked points; to free their space, see", plan.Locked), "weir snapshot thin --help"))
 	}
