@@ -78,6 +78,12 @@ func newQuestionTable(b Backend) questionTable {
 			in := input.(calls.ToGroup[api.RetentionSet])
 			return question.SetRetention(ctx, b.Retention, in.Group, in.Body)
 		},
+		calls.Revert.Spec: func(ctx context.Context, input any) (*question.Question, error) {
+			in := input.(calls.RevertIn)
+			in.DryRun = true
+			preview, err := b.Reverter.Revert(ctx, in.Group, in.RevertRequest, noReport)
+			return question.Revert(in.RevertRequest, preview), err
+		},
 		calls.DeleteSnapshot.Spec: func(ctx context.Context, input any) (*question.Question, error) {
 			in := input.(calls.OfPoint)
 			journal, err := b.Snapshots.PreviewSnapshotDeletion(ctx, in.Group, in.Point)

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -156,9 +157,14 @@ func (g *Gate) SetPassword(ctx context.Context, name, password string, except Ca
 
 // ChangePassword lets a user replace their own password; a wrong old one counts as a failed login.
 func (g *Gate) ChangePassword(ctx context.Context, who Caller, old, password string) error {
-	if err := g.checkLogin(ctx, who.Name, old, who.Address); err != nil {
+	err := g.checkLogin(ctx, who.Name, old, who.Address)
+	if errors.Is(err, api.ErrUnauthorized) {
+		err = fmt.Errorf("%w: the present password is wrong", api.ErrUnauthorized)
+	}
+	if err != nil {
 		return api.At("old", err)
 	}
+
 	if err := CheckPassword(who.Name, password); err != nil {
 		return api.At("new", err)
 	}

@@ -85,7 +85,15 @@ func siteChanged(in calls.With[api.SiteChange], sites api.SiteList) Outcome {
 	}
 
 	site := sites.Items[i]
-	out := say(OK, "Site %s has %s.", site.Name, english.WordSeries(slices.Concat(site.Gateways, site.Nodes), "and"))
+	var members []string
+	for _, name := range site.Gateways {
+		members = append(members, "gateway "+name)
+	}
+	for _, name := range site.Nodes {
+		members = append(members, "node "+name)
+	}
+
+	out := say(OK, "Site %s has %s.", site.Name, english.WordSeries(members, "and"))
 	if len(site.Nodes) == 0 {
 		return out.and("It has no node, so its gateways do not serve volumes after a failover.")
 	}

@@ -68,6 +68,9 @@ func snapshot(s api.Snapshot, verb string) Outcome {
 	} else {
 		out = out.and("It expires at %s.", api.TimeText(s.Expires))
 	}
+	if s.Name == api.LatestPoint {
+		out = out.but("in commands, " + s.Name + " now means this snapshot instead of the newest point")
+	}
 	return out.but(unreadable(s)).link("Show the snapshot", snapshotPath(s))
 }
 

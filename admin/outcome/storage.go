@@ -84,7 +84,15 @@ func groupChanged(in calls.ToGroup[api.GroupChange], g api.Group) Outcome {
 	case in.Body.Standby != nil:
 		return say(OK, "The standby policy is %s.", g.Standby.Mode)
 	}
-	return say(OK, "The settings are saved, with a weight of %d.", g.Weight)
+
+	out := say(OK, "The weight is %d.", g.Weight)
+	if g.ObjectiveSeconds > 0 {
+		out = out.and("The RPO is %g s.", g.ObjectiveSeconds)
+	}
+	if g.Rates.Throttle {
+		out = out.and("Hosts are throttled while the group lags.")
+	}
+	return out
 }
 
 func limit(l *api.Limit) Outcome {

@@ -2,5 +2,5 @@
 // commands and the console's forms both use it, so that they ask in the same cases and show the
 // same facts.
 //
-// Each function returns nil if the call would destroy nothing that the user has not named.
+// A function returns nil if the call would destroy nothing that the user has not named.
 package question

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
@@ -46,7 +45,7 @@ func DeleteClone(ctx context.Context, daemon Clones, name string, force bool) (*
 		survives := v.Place != "" && (clone.Filled || !force)
 		if !survives && v.OwnBytes > 0 {
 			effects = append(effects, fmt.Sprintf("this would discard what was written to %s, which stores %s of its own",
-				v.Export, humanize.IBytes(uint64(v.OwnBytes))))
+				v.Export, size(v.OwnBytes)))
 		}
 	}
 

@@ -76,7 +76,8 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 
 	parts := []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}
 	if v.managesSites() {
-		parts = append(parts, part{"sites", "sitelist", sitesOf(ctx, v)})
+		sites := sitesOf(ctx, v)
+		parts = append(parts, part{"sites", "sitelist", sites}, part{"sitegateway", "gatewayoptions", sites.Gateways})
 	}
 	return parts, nil
 }

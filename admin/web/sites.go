@@ -19,6 +19,7 @@ const (
 type sitesView struct {
 	Known      bool
 	Sites      []api.Site
+	Gateways   []string // that have joined the cluster
 	Unassigned []string
 }
 
@@ -46,13 +47,15 @@ func readSites(ctx context.Context, source Source) (sitesView, error) {
 
 	view := sitesView{Known: true, Sites: sites.Items}
 	for _, c := range certificates.Items {
-		assigned := slices.ContainsFunc(sites.Items, func(s api.Site) bool { return slices.Contains(s.Gateways, c.Name) })
-		if c.Role == "gateway" && c.State == "accepted" && !assigned {
-			view.Unassigned = append(view.Unassigned, c.Name)
+		if c.Role == "gateway" && c.State == "accepted" {
+			view.Gateways = append(view.Gateways, c.Name)
 		}
 	}
 
-	slices.Sort(view.Unassigned)
-	view.Unassigned = slices.Compact(view.Unassigned)
+	slices.Sort(view.Gateways)
+	view.Gateways = slices.Compact(view.Gateways)
+	view.Unassigned = slices.DeleteFunc(slices.Clone(view.Gateways), func(name string) bool {
+		return slices.ContainsFunc(sites.Items, func(s api.Site) bool { return slices.Contains(s.Gateways, name) })
+	})
 	return view, nil
 }

@@ -19,5 +19,6 @@ func TestForms(t *testing.T) {
 		"setup":   setupURL(t, d),
 		"nbd":     d.Addresses.NBD,
 		"standby": t.TempDir(),
+		"short":   testing.Short(),
 	})
 }

@@ -11,12 +11,14 @@
 // data-auto is submitted when the page opens.
 //
 // An empty field is left out if it has data-skip, and is never read as 0. data-keep marks a form that shows present settings: it keeps
-// its values, and is not sent while it is unchanged. A field with data-repeats must equal the field of that name.
+// its values, and is not sent while it is unchanged. Its unedited fields are sent with the values that are present then. An unedited
+// field with data-unedited is left out instead, and that attribute may name a flag to send in its place. A field with data-repeats
+// must equal the field of that name.
 //
 // Before a call that destroys data, the daemon responds with a question, which a dialog asks. After a call, the form shows the daemon's
-// words for the result (see admin/forms.go). data-then opens a page instead, which then shows any warning. data-into names the dialog
-// element that shows the response field data-field once. An error appears below the field that it names, and reveals that field if
-// its paragraph is hidden.
+// words for the result (see admin/forms.go). data-then opens a page instead, which then shows any warning, or that nothing was changed.
+// data-into names the dialog element that shows the response field data-field once. An error appears below the field that it names,
+// and reveals that field if its paragraph is hidden.
 "use strict";
 
 (() => {
@@ -143,6 +145,10 @@
       if (field.dataset.repeats && field.value !== form.elements[field.dataset.repeats].value) throw wrong("The two entries differ.", field);
       if (field.dataset.as === "body") return { body: JSON.parse(field.value), query: "" };
       if (!field.name || field.disabled || field.tagName === "FIELDSET" || (field.type === "radio" && !field.checked)) continue;
+      if (field.dataset.unedited !== undefined && !isEdited(field)) {
+        if (field.dataset.unedited) body[field.dataset.unedited] = true;
+        continue;
+      }
       const value = valueOf(field), row = field.closest("[data-row]");
       if (row && !rows.has(row)) rows.set(row, {});
       if (field.dataset.skip !== undefined && (value === "" || value === false)) continue;
@@ -158,16 +164,28 @@
     return { body, query: query.size ? "?" + query : "" };
   }
 
-  // isEdited reports whether a field differs from what the page has put there.
+  const isTickable = (field) => field.type === "checkbox" || field.type === "radio";
+
+  // isEdited reports whether a field differs from what the page has put there, or did when its form was sent.
   function isEdited(field) {
-    if (field.type === "checkbox" || field.type === "radio") return field.checked !== field.defaultChecked;
+    if (field.dataset.sent !== undefined) return true;
+    if (isTickable(field)) return field.checked !== field.defaultChecked;
     if (field.options) return field.selectedIndex !== Math.max([...field.options].findIndex((option) => option.defaultSelected), 0);
     return field.defaultValue !== undefined && field.value !== field.defaultValue;
   }
 
-  // isUntouched reports whether a form of settings still has the values of its page, some of which are rounded. After the form has
-  // been sent, those values are no longer the present ones.
-  const isUntouched = (form) => form.dataset.keep !== undefined && form.dataset.sent === undefined && ![...form.elements].some(isEdited);
+  // refreshUnedited gives the unedited fields of a form the values of a reloaded page. Otherwise the form would undo what others have
+  // changed since the page was opened. Hidden fields stay, because a revision is there to detect such a change.
+  async function refreshUnedited(form) {
+    const unedited = [...form.elements].filter((field) => field.name && !field.matches("fieldset, [type=hidden]") && !isEdited(field));
+    if (!unedited.length) return;
+    const page = await Weir.fetchFresh().catch(() => { throw new Error(unreachable); });
+    const fields = [...page.forms].filter((other) => other.dataset.call === form.dataset.call).flatMap((other) => [...other.elements]);
+    for (const field of unedited) {
+      const present = fields.find((other) => other.id === field.id && other.name === field.name && (!isTickable(field) || other.value === field.value));
+      if (present && !present.isEqualNode(field) && !isEdited(field)) field.replaceWith(present);
+    }
+  }
 
   // wrong creates an error for a field, given as an element or by name.
   function wrong(text, field) {
@@ -205,11 +223,13 @@
     return [detail || p.title || "The request failed.", advice].filter(Boolean).join("\n");
   }
 
+  const unreachable = "The daemon is unreachable. Is it running?";
+
   async function request(address, options) {
     try {
       return await fetch(address, options);
     } catch {
-      throw new Error("The daemon is unreachable. Is it running?");
+      throw new Error(unreachable);
     }
   }
 
@@ -225,12 +245,13 @@
     return data;
   }
 
-  // callForForm returns the result of a call with its outcome, or null if the user has declined the daemon's question.
-  async function callForForm(method, address, body, action) {
-    const response = await call(method, address, body, false, { Accept: formMediaType });
+  // callForForm returns the result of a call with its outcome, or its job if one is asked for. It returns null if the user has declined
+  // the daemon's question.
+  async function callForForm(method, address, body, action, job) {
+    const response = await call(method, address, body, job, { Accept: formMediaType });
     if (!response.question) return response;
     if (!await agrees(response.question, action)) return null;
-    return call(method, address, body, false, { Accept: formMediaType, "Weir-Confirmed": "yes" });
+    return call(method, address, body, job, { Accept: formMediaType, "Weir-Confirmed": "yes" });
   }
 
   function element(tag, properties, ...children) {
@@ -244,7 +265,7 @@
     const buttons = [element("button", { className: "danger", value: "yes" }, action), element("button", { className: "quiet", autofocus: true }, "Cancel")];
     const dialog = element("dialog", { id: "question", ariaLabel: text },
       element("h2", {}, text),
-      element("ul", { className: "effects" }, ...effects.map((effect) => element("li", { className: "first" }, effect + "."))),
+      element("ul", { className: "effects" }, ...effects.map((effect) => element("li", {}, effect))),
       element("form", { method: "dialog" }, element("p", { className: "actions" }, ...buttons)));
     document.body.append(dialog);
     dialog.showModal();
@@ -322,9 +343,9 @@
     if (job.page === location.pathname) resume(job);
   }
 
-  // The page that data-then has opened shows the warning of the form.
+  // The page that data-then has opened shows the outcome of the form, unless it is another page that shows a success by itself.
   const carriedKey = "outcome";
-  const needsAttention = (outcome) => ["warn", "bad"].includes(outcome?.mark);
+  const needsAttention = (outcome) => ["idle", "warn", "bad"].includes(outcome?.mark);
 
   addEventListener("pageshow", () => {
     const carried = JSON.parse(sessionStorage.getItem(carriedKey));
@@ -405,7 +426,10 @@
   }
 
   async function submit(form) {
-    if (isUntouched(form)) return tell(form, { mark: "idle", text: "Nothing was changed, because you have not edited the form." });
+    const showsSettings = form.dataset.keep !== undefined;
+    if (showsSettings && ![...form.elements].some(isEdited)) {
+      return tell(form, { mark: "idle", text: "Nothing was changed, because you have not edited the form." });
+    }
     const [method, address] = form.dataset.call.split(" ");
     // A live update may replace the form, so data-errors can name a lasting place for the errors that concern no field.
     const errors = document.getElementById(form.closest("[data-errors]")?.dataset.errors);
@@ -424,14 +448,14 @@
       await resolveTimes(form);
       read(form); // a mistake in a field is reported before a long assembly
       await storePoint(form);
+      if (showsSettings) await refreshUnedited(form);
       const { body, query } = read(form);
       const empty = method === "DELETE" || (Object.keys(body).length === 0 && form.dataset.empty === undefined);
       const parts = [method, fill(address, form) + query, empty ? undefined : body];
-      let response;
-      if (form.dataset.job === undefined) {
-        response = await callForForm(...parts, title);
-      } else {
-        const { id, started } = await call(...parts, true), then = form.dataset.then && fill(form.dataset.then, form);
+      const isJob = form.dataset.job !== undefined;
+      let response = await callForForm(...parts, title, isJob);
+      if (isJob && response) {
+        const { id, started } = response, then = form.dataset.then && fill(form.dataset.then, form);
         if (form.dataset.cancel !== undefined) form.append(cancelButton(cancelJob.bind(null, id)));
         response = await track({ id, started, page: location.pathname, title, then }, place);
       }
@@ -459,12 +483,13 @@
   }
 
   function after(form, { result: answer = {}, outcome }, place, title) {
-    form.dataset.sent = "";
     document.dispatchEvent(new CustomEvent("weir:answer", { detail: { form, answer } }));
     if (form.dataset.then) {
-      if (needsAttention(outcome)) sessionStorage.setItem(carriedKey, JSON.stringify({ title, outcome }));
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
       const samePage = to.pathname === location.pathname && to.search === location.search;
+      if (needsAttention(outcome) || (samePage && !to.hash && form.dataset.auto === undefined)) {
+        sessionStorage.setItem(carriedKey, JSON.stringify({ title, outcome }));
+      }
       if (form.dataset.auto === undefined) location.assign(to);
       else location.replace(to); // going back must not submit the form again
       if (to.hash && samePage) location.reload(); // changing only the fragment does not reload the page
@@ -473,6 +498,7 @@
     // A live update that has removed the form shows the effect of a short call.
     if (form.isConnected || form.dataset.job !== undefined || needsAttention(outcome)) tell(place(), outcome);
     if (form.dataset.keep === undefined) form.reset();
+    else for (const field of [...form.elements].filter(isEdited)) field.dataset.sent = ""; // the page's value is no longer the present one
     if (form.dataset.into) reveal(document.getElementById(form.dataset.into), answer[form.dataset.field]);
   }
 

@@ -2,7 +2,15 @@
 // escaped by its templates. The stream ends while the page is hidden: a browser has few connections for one server.
 "use strict";
 
-const Weir = { onSamples: null };
+const Weir = {
+  onSamples: null,
+
+  // fetchFresh returns the document that a reload would show.
+  async fetchFresh() {
+    const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
+    return new DOMParser().parseFromString(await answer.text(), "text/html");
+  },
+};
 
 (() => {
   const link = document.getElementById("link");
@@ -89,8 +97,7 @@ const Weir = { onSamples: null };
 
   // fetchPage reloads the page's content when its layout has changed.
   async function fetchPage() {
-    const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
-    const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const fresh = await Weir.fetchFresh();
     await released;
     served = fresh.cloneNode(true);
     waiting.clear();

@@ -1,4 +1,5 @@
 // What the forms say about their calls, what they ask first, and the daily work that they cover.
+import { readdirSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { scenario, open, step, sees, accessible, firstLogin, password, setHidden, run, facts } from "./lib.mjs";
 
@@ -19,6 +20,8 @@ await scenario(async () => {
   }, [method, path, body]);
 
   await step("the first volume gets its standby disk by a path", page, async () => {
+    await page.goto(facts.setup);
+    await accessible(page, "setup");
     await firstLogin(page);
     await page.goto("/volumes");
     await fill("Name", "v");
@@ -40,10 +43,16 @@ await scenario(async () => {
     await sees(page, ".outcome.ok", /Snapshot first is created. It expires at/);
     await page.getByRole("link", { name: "Show the snapshot" }).click();
     await sees(page, "#about", "until it expires");
+    const expiryOf = async (name) => (await api("GET", "/groups/v/snapshots/" + name)).expires;
+    const expiry = await expiryOf("first");
     await fill("Name", "three");
     await press("Save snapshot");
     await sees(page, "h1", "Snapshot three");
     await sees(page, "#about", "until it expires");
+    if (await expiryOf("three") !== expiry) throw new Error(`the expiry has moved from ${expiry} to ${await expiryOf("three")}`);
+    await fill("Days until it expires", "");
+    await press("Save snapshot");
+    await sees(page, ".outcome.ok", "It is kept until you delete it");
     await page.screenshot({ path: facts.shots + "/expiry.png", fullPage: true });
   });
 
@@ -58,19 +67,28 @@ await scenario(async () => {
     await accessible(page, "schedule");
   });
 
-  await step("the answer to a revert leads to the snapshot that undoes it, if there is one", page, async () => {
+  await step("a revert is previewed, and its answer leads to the snapshot that undoes it, if there is one", page, async () => {
     const revert = async (discard) => {
       await page.getByText("Revert v", { exact: true }).click();
       await page.getByLabel("Discard unsent writes").setChecked(discard);
-      await fill("Type revert to confirm", "revert");
       await press("Revert the volume");
+      await sees(page, "#question", /Revert to.*v: .* differ.*unsent writes of the group/s);
+      if (discard) await sees(page, "#question", "there is no undo");
     };
+    const agree = () => page.locator("#question .danger").click();
     await io("v", "write -P 4 0 1M");
     await page.goto("/groups/v/restore?point=three");
     await revert(false);
+    await page.screenshot({ path: facts.shots + "/revert.png" });
+    await press("Cancel");
+    await sees(page, ".outcome", "Nothing was changed");
+    await io("v", "read -P 4 0 1M");
+    await press("Revert the volume");
+    await agree();
     await page.getByRole("link", { name: "Select that snapshot" }).click();
     await sees(page, "#selected h2", "Snapshot before-revert");
     await revert(true);
+    await agree();
     await sees(page, ".outcome", "this revert cannot be undone");
     await io("v", "read -P 4 0 1M");
   });
@@ -115,6 +133,21 @@ await scenario(async () => {
     await page.unroute("**/api/v1/**");
   });
 
+  for (const [mark, result] of [["bad", "a failure"], ["warn", "a partial failure"], ["idle", "no change"]]) {
+    await step(`every form shows the daemon's words for ${result}`, page, async () => {
+      let outcome;
+      await page.goto("/password");
+      await page.route("**/api/v1/**", (route) => route.fulfill(answerWith(route.request(), outcome)));
+      for (const tag of formsOfTemplates()) {
+        outcome = { mark, text: `myFiles.img is ${mark} in ${tag}` };
+        await page.evaluate(submitBare, tag);
+        await sees(page, `.outcome.${mark}`, outcome.text);
+        if (await page.locator(".outcome").count() > 1) throw new Error(`${tag} gives two answers`);
+      }
+      await page.unroute("**/api/v1/**");
+    });
+  }
+
   await step("a rule that deletes points is previewed, and can be declined", page, async () => {
     for (const pattern of [5, 6, 7]) {
       await io("v", `write -P ${pattern} 0 4k`);
@@ -131,6 +164,24 @@ await scenario(async () => {
     await press("Set the rule");
     await page.locator("#question .danger").click();
     await sees(page, ".outcome.ok", "The rule is set, and keeps 1 last");
+  });
+
+  await step("an unedited field does not undo what another user has set", page, async () => {
+    await page.goto("/groups/v/settings");
+    await api("PUT", "/groups/v/retention", { retention: { keep_weekly: 4 } });
+    for (const daily of ["30", await page.getByLabel("daily").inputValue()]) {
+      await fill("daily", daily);
+      await press("Set the rule");
+      await sees(page, ".outcome.ok", `${daily} daily, 4 weekly`);
+    }
+  });
+
+  await step("the mode async is set without clearing the time of the mode sync", page, async () => {
+    await api("PUT", "/groups/v/mode", { mode: "sync", degrade_after: 5 });
+    await page.goto("/groups/v/settings");
+    await page.getByLabel("Mode", { exact: true }).selectOption("async");
+    await press("Set the mode");
+    await sees(page, ".outcome.ok", "The mode is async");
   });
 
   await step("a live update keeps the buttons that have not changed", page, async () => {
@@ -181,17 +232,54 @@ await scenario(async () => {
     await page.goto("/settings");
     await page.getByRole("link", { name: "Change your password" }).click();
     await sees(page, "h1", "Change your password");
-    await fill("Present password", password);
+    await fill("Present password", "a wrong horse");
     await fill("New password", "another horse 8");
     await fill("Repeat the password", "another horse 9");
     await press("Change password");
     await sees(page, ".outcome.bad", "differ");
     await fill("Repeat the password", "another horse 8");
     await press("Change password");
+    await sees(page, ".outcome.bad", "The present password is wrong");
+    await fill("Present password", password);
+    await press("Change password");
     await sees(page, ".outcome.ok", "Your password is changed");
     await accessible(page, "password");
   });
 });
+
+// formsOfTemplates returns the opening tag of every form that makes a call. Those attributes decide where the answer appears. The Go test
+// of package outcome checks the daemon's words for each of these calls. A short run takes one form of each kind.
+function formsOfTemplates() {
+  const directory = "../../admin/web/templates/";
+  const text = readdirSync(directory).map((name) => readFileSync(directory + name, "utf8")).join("").replaceAll(/\{\{.*?\}\}/g, " ");
+  const tags = text.match(/<form [^>]*data-call=[^>]*>/g);
+  const known = /^data-(auto|call|cancel|empty|field|into|job|keep|lasting|plan|rules|then|volume|waiting)$/;
+  const unknown = tags.find((tag) => tag.match(/\bdata-[a-z-]+/g).some((attribute) => !known.test(attribute)));
+  if (unknown) throw new Error(`this test does not know how ${unknown} answers`);
+  const attributesOf = (tag) => tag.match(/\bdata-(into|job|keep|lasting|then)/g)?.join();
+  return facts.short ? new Map(tags.map((tag) => [attributesOf(tag), tag])).values() : new Set(tags);
+}
+
+// answerWith returns the daemon's response to a call or a job that has an outcome. The mark "bad" stands for an error.
+function answerWith(request, outcome) {
+  const problem = outcome.mark === "bad" && { title: "conflict", status: 409, detail: "conflict: " + outcome.text };
+  if (request.headers().prefer) return { status: 202, json: { id: "j" } };
+  if (request.method() === "GET") return { json: { result: { state: problem ? "failed" : "done", problem }, outcome } };
+  return problem ? { status: 409, json: problem } : { json: { outcome } };
+}
+
+// submitBare runs in a page. It makes a form with one edited field the only content, and submits it. A form that opens a page
+// reloads this one.
+function submitBare(tag) {
+  document.getElementById("operations").replaceChildren();
+  document.getElementById("main").innerHTML = `${tag}<input name="edited"><button>Send</button></form><dialog><p id="into"></p></dialog>`;
+  const form = document.querySelector("main form");
+  form.dataset.call = form.dataset.call.replaceAll(/(?<!^[A-Z]+) /g, "x");
+  if (form.dataset.then) form.dataset.then = location.pathname;
+  if (form.dataset.into) form.dataset.into = "into";
+  form.elements.edited.value = "1";
+  form.requestSubmit();
+}
 
 // tryForm submits a form while every call is refused. sent returns the number of calls so far.
 async function tryForm(form, sent) {
@@ -211,7 +299,7 @@ async function tryForm(form, sent) {
   if (await form.getAttribute("data-keep") !== null) await expect(/idle: Nothing was changed/, 0);
 
   await form.evaluate((f) => {
-    f.dataset.sent = "";
+    for (const field of f.elements) field.dataset.sent = "";
     for (const field of f.querySelectorAll("input:not([type=hidden], [type=checkbox], [type=radio])")) field.value ||= field.dataset.confirm ?? "1";
   });
   const numbers = form.locator("[type=number]:not([data-skip])");

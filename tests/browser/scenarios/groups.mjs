@@ -34,7 +34,7 @@ await scenario(async () => {
     await follow("Group settings");
     await page.getByLabel("Weight").fill("300");
     await press("Save settings");
-    await sees(page, ".outcome.ok", "a weight of 300");
+    await sees(page, ".outcome.ok", "The weight is 300");
     const weights = await page.evaluate(async () => (await (await fetch("/api/v1/groups")).json()).items.filter((g) => g.weight !== 100).map((g) => g.name + g.weight));
     if (String(weights) !== "shop300") throw new Error("weights: " + weights);
   });

@@ -123,8 +123,8 @@ await scenario(async () => {
     await page.getByRole("link", { name: "Restore" }).click();
     await page.getByText("Revert vm1").click();
     if (await page.getByLabel("in spite of this warning").isVisible()) throw new Error("a warning is confirmed before it is given");
-    await page.getByLabel("Type revert to confirm").fill("revert");
     await page.getByRole("button", { name: "Revert the volume" }).click();
+    await page.locator("#question .danger").click();
     await sees(page, ".outcome", "Reverted vm1");
     await accessible(page, "point-reverted");
     await page.goto("/groups/main");

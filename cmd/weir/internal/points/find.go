@@ -60,7 +60,7 @@ func searchInput(ctx context.Context, d *client.Client, name, path, before strin
 			return in, err
 		}
 		if in.Before, err = lookup.Time(status, before); err != nil {
-			return in, fmt.Errorf("%w: --before: %w", exit.ErrUsage, err)
+			return in, api.Advise(fmt.Errorf("%w: --before: %w", exit.ErrUsage, err), "write it like %s", pointtime.Forms)
 		}
 	}
 

@@ -3,11 +3,11 @@ package render
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/pointtime"
+	"github.com/weirstor/weir/admin/question"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -17,15 +17,9 @@ type RevertLine func(volume, point string, all bool) string
 
 // Revert prints the result of a revert or of its dry run. now is the cluster's time.
 func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time, undo RevertLine) {
-	did, differ := "reverted", "written"
+	did := "reverted"
 	if v.DryRun {
-		did, differ = "would revert", "differ"
-	}
-
-	// A dry run compares two recovery points. Even a few unsent bytes can discard a whole volume.
-	hasUnsent := v.Backlog != nil && (v.Backlog.Bytes > 0 || v.Backlog.Overflow)
-	if v.DryRun && hasUnsent {
-		differ += ", plus whatever the unsent writes have changed"
+		did = "would revert"
 	}
 
 	// A dry run stands in for a point of the journal with the nearest stored one.
@@ -41,24 +35,11 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	}
 
 	p.Line("%s to %s of %s, %s", did, point, pointtime.Zoned(at), age)
-	for _, x := range v.Volumes {
-		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
-		if x.Deleted {
-			p.Line("  %s was deleted: it is created again, with its access rules and without a standby disk", x.Name)
-		}
-	}
-
-	if len(v.Others) > 0 {
-		p.Line("  not reverted: %s", strings.Join(v.Others, ", "))
+	for _, effect := range question.RevertEffects(in, v) {
+		p.Line("  %s", effect)
 	}
 	if v.DryRun && v.Backlog != nil {
-		showBacklog(p, v.Backlog)
-	}
-	if in.DiscardUnsent {
-		p.Line("  the present state is not kept, so there is no undo; unsent writes to these volumes are lost")
-	}
-	if len(v.Discarded) > 0 {
-		p.Line("  unsent snapshots to be discarded: %s", strings.Join(v.Discarded, ", "))
+		adviseOnBacklog(p, v.Backlog)
 	}
 
 	for _, d := range v.Disks {
@@ -103,27 +84,12 @@ func JournalNote(j api.JournalPoint, c *api.Coverage) string {
 	return note
 }
 
-// showBacklog prints what a revert must send before it can keep the present state, and whether the
-// quota allows that.
-func showBacklog(p *output.Printer, b *api.RevertBacklog) {
-	unsent := output.Size(b.Bytes)
-	took := time.Duration(b.Seconds) * time.Second
-	if took > 0 {
-		unsent += fmt.Sprintf(", about %s to send", took)
-	}
-	if b.Overflow {
-		unsent = "more than " + unsent
-	}
-
-	p.Line("  unsent writes of the group: %s", unsent)
-	if b.Quota.Bytes > 0 {
-		p.Line("  quota: %s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
-	}
-
+// adviseOnBacklog says how to revert if keeping the present state is impossible or slow.
+func adviseOnBacklog(p *output.Printer, b *api.RevertBacklog) {
 	switch {
 	case b.Quota.Full:
 		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --no-undo")
-	case b.Overflow || took >= time.Minute:
+	case b.Overflow || b.Seconds >= time.Minute.Seconds():
 		p.Line("note: a revert first sends the unsent writes; --no-undo skips that, and loses those to the reverted volumes")
 	}
 }
