@@ -20,7 +20,7 @@ func (f *fake) MachineStatus(name string) (api.MachineStatus, error) {
 func (f *fake) SiteReport() (api.SiteReport, error) {
 	r := api.SiteReport{
 		Made:    time.Now(),
-		Summary: "All machines are protected.",
+		Summary: "Everything is protected.",
 		Hosts:   f.machines.Hosts,
 		Storage: []api.ReportStorage{{
 			Host: "p1",

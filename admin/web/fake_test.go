@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"sync"
 	"testing"
@@ -174,7 +175,18 @@ func get(t testing.TB, h http.Handler, path string, headers ...string) *httptest
 	}
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
+
+	// A live update, a label and a Copy button each find their element by its ID.
+	seen := map[string]bool{}
+	for _, id := range elementID.FindAllString(w.Body.String(), -1) {
+		if seen[id] {
+			t.Errorf("%s has%s twice", path, id)
+		}
+		seen[id] = true
+	}
 	return w
 }
+
+var elementID = regexp.MustCompile(` id="[^"]*"`)
 
 func (f *fake) Counters() api.Status { return f.Status() }

@@ -93,7 +93,7 @@ var (
 	// internalName matches GATEWAY-GROUP, the ID of a group, and the kind of a job.
 	internalName = regexp.MustCompile(`home-main|` + servedID + `|\b(verify|repair|diff|import|move|fill)[A-Z]\w+`)
 	machineWord  = regexp.MustCompile(`(?i).{0,40}\bmachines?\b.{0,40}`)
-	machinesTab  = regexp.MustCompile(`<a href="/machines"[^<]*`)
+	labeledTag   = regexp.MustCompile(`<[^>]* aria-label="([^"]*)"[^>]*>`)
 )
 
 // withServedVolumes returns a daemon of the standby site that has the group main of gateway home,
@@ -141,7 +141,7 @@ func TestSiteOfVolumesShowsNoInternals(t *testing.T) {
 				return
 			}
 
-			text := tag.ReplaceAllString(machinesTab.ReplaceAllString(page, ""), " ")
+			text := tag.ReplaceAllString(labeledTag.ReplaceAllString(page, " $1 "), " ")
 			if name := internalName.FindString(text); name != "" {
 				t.Errorf("%s at a %s shows %s", path, role, name)
 			}
@@ -154,9 +154,10 @@ func TestSiteOfVolumesShowsNoInternals(t *testing.T) {
 	}
 }
 
-// machinePages are the pages with which a site prepares for machines, or boots one from volumes.
+// machinePages are the pages with which a site prepares for machines, and those on which the fake
+// has a plan that boots some, or disks that were released for one. TestLivePages checks the latter.
 var machinePages = []string{
-	"/machines", "/protect", "/enroll", "/settings/defaults", "/report",
+	"/machines", "/protect", "/enroll",
 	"/plan-editor", "/recovery/", "/drill", "/move", "/failover",
 }
 
@@ -172,4 +173,12 @@ func TestFormGivesAVolumeItsOwnGroup(t *testing.T) {
 // The table of many groups names the volumes of a group that is not named after them.
 func TestOverviewNamesTheVolumes(t *testing.T) {
 	expectPage(t, newSite(t, &fake{status: manyGroups(cardsMax + 1)}), "/", "gateway-2/main</a> <small>vm2</small>")
+}
+
+// Only a gateway with a remote provider has this part. Its ID must differ from those of the layout,
+// which get checks.
+func TestOverviewShowsTheLink(t *testing.T) {
+	f := &fake{status: manyGroups(1)}
+	f.status.Link = &api.Link{RoundTripSeconds: 0.06}
+	expectPage(t, newSite(t, f), "/", "Link to the provider")
 }

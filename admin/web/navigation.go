@@ -104,7 +104,10 @@ func (s layoutData) Navigation() []navEntry {
 	}
 
 	if s.Scope.StartsWithVolumes() {
-		return slices.Concat([]navEntry{storage}, out, []navEntry{machines, jobs, events, settings}, last)
+		if s.Nav == machines.Name { // the settings lead there
+			out = append(out, machines)
+		}
+		return slices.Concat([]navEntry{storage}, out, []navEntry{jobs, events, settings}, last)
 	}
 	return slices.Concat([]navEntry{machines}, out, []navEntry{storage, jobs, events, settings}, last)
 }

@@ -60,7 +60,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 
 	parts = append(parts, dayParts(ctx, v)...)
 	if link := v.status.Link; link != nil && !link.Local { // also during an outage, because a new part reloads the page
-		parts = append(parts, part{"link", "link", link})
+		parts = append(parts, part{"provider-link", "link", link})
 	}
 
 	switch {

@@ -20,6 +20,8 @@ type planEditor struct {
 	Rows     []planRow
 	Steps    []int             // the choices
 	Networks map[string]string // every known network, with its mapping if it has one
+
+	OnlyVolumes bool // the site protects no machine, and the plan boots none; the form then serves every row
 }
 
 // planRow is a machine in the form. Its step is 0 if the plan does not start it.
@@ -75,6 +77,8 @@ func openPlanEditor(ctx context.Context, v *visit) error {
 	}
 
 	e.addRows(list, groups, plans.Unplanned)
+	boots := slices.ContainsFunc(e.Plan.Machines, func(m api.PlanMachine) bool { return !m.Serve })
+	e.OnlyVolumes = !boots && !v.hasMachines()
 	v.model = e
 	return nil
 }

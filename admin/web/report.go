@@ -31,7 +31,8 @@ type reportView struct {
 	Rows   []reportRow
 	AtNode bool
 
-	HasVolumes bool // some rows are groups of attached volumes
+	HasVolumes  bool // some rows are groups of attached volumes
+	OnlyVolumes bool
 }
 
 // reportRow is a machine, or a group of attached volumes, with its state in words.
@@ -47,7 +48,7 @@ func reportParts(_ context.Context, v *visit) ([]part, error) {
 		return []part{{"report", "problem", api.ProblemOf(err)}}, nil
 	}
 
-	view := reportView{SiteReport: report, AtNode: v.atNode()}
+	view := reportView{SiteReport: report, AtNode: v.atNode(), OnlyVolumes: v.scope().StartsWithVolumes()}
 	list, _ := v.site.opt.Source.MachineList() // the report has just been made from it
 	for _, m := range report.Machines {
 		row := reportRow{ReportMachine: m, Link: "/machines/" + url.PathEscape(m.Name)}

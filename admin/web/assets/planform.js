@@ -5,7 +5,7 @@
   function edited(form) {
     const plan = JSON.parse(form.dataset.plan), before = plan.machines ?? [];
     const { hypervisor, within_seconds } = plan.others ?? before.find((m) => !m.serve) ?? {};
-    const othersStep = Number(form.querySelector("#others-step").value);
+    const othersStep = Number(form.querySelector("#others-step")?.value ?? plan.others?.step ?? 0);
     plan.others = othersStep ? { hypervisor, within_seconds, ...plan.others, step: othersStep } : undefined;
     plan.machines = [];
     plan.exclude = [];
@@ -22,11 +22,11 @@
 
   // applyRow names a machine in the plan, unless it is one of all other machines and needs no setting of its own.
   function applyRow(plan, row, machine) {
-    const step = row.querySelector(".step").value, start = row.querySelector(".start").value, agent = row.querySelector(".agent");
+    const step = row.querySelector(".step").value, start = row.querySelector(".start")?.value ?? "serve", agent = row.querySelector(".agent");
     if (step === "exclude") return plan.exclude.push(machine.group);
+    if (start === "serve") return step && plan.machines.push({ ...machine, step: Number(step), serve: true });
     const unchanged = start === (machine.start ?? "") && agent.checked === agent.defaultChecked;
     if (step === "" && (!plan.others || !row.querySelector("[data-member]") || unchanged)) return;
-    if (start === "serve") return plan.machines.push({ ...machine, step: Number(step), serve: true });
     const checks = (machine.checks ?? []).filter((c) => c.kind !== "agent" || agent.checked);
     if (agent.checked && !agent.defaultChecked) checks.unshift({ kind: "agent" });
     plan.machines.push({ ...machine, step: Number(step) || plan.others.step, start: start || undefined, checks, other: undefined, serve: undefined });

@@ -56,13 +56,14 @@ func Format(p api.RecoveryPlan) string {
 		line("other_networks: none  # a network that is not listed stays unconnected; with same, it gets the bridge of its name")
 	}
 	if len(p.Exclude) > 0 {
-		line("exclude: %s  # machines that need no plan", quotedList(p.Exclude))
+		line("exclude: %s  # these need no plan", quotedList(p.Exclude))
 	}
 
-	line("# The machines of a step start together, and the next step starts when their checks have passed.")
-	line("# The entry others stands for the protected machines that no plan names, including future ones. Name one as in {machine: db}.")
-	line(`# Checks: agent, "port 10.0.0.5:443", "run COMMAND", "hook NAME". A machine without checks never counts as passed.`)
-
+	if slices.ContainsFunc(entries, func(m api.PlanMachine) bool { return !m.Serve }) {
+		line("# The machines of a step start together, and the next step starts when their checks have passed.")
+		line("# The entry others stands for the protected machines that no plan names, including future ones. Name one as in {machine: db}.")
+		line(`# Checks: agent, "port 10.0.0.5:443", "run COMMAND", "hook NAME". A machine without checks never counts as passed.`)
+	}
 	if slices.ContainsFunc(entries, func(m api.PlanMachine) bool { return m.Serve }) {
 		line("# With serve, a gateway of the standby site serves the volumes of a group to hosts, and nothing is booted.")
 	}

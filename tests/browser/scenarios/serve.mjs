@@ -7,7 +7,7 @@ await scenario(async () => {
   await step("the draft serves data volumes", page, async () => {
     await firstLogin(page);
     await page.goto("/plan-editor");
-    if (await page.getByLabel("Power on gw1/esx").inputValue() !== "serve") throw new Error("the draft boots a datastore");
+    await sees(page, "main", "The volumes of a step are served together");
     await page.getByLabel("Step of gw1/files").selectOption("");
     await accessible(page, "editor");
     await page.getByRole("button", { name: "Save plan" }).click();
