@@ -8,7 +8,7 @@ import (
 // Volumes leave their gateway and return. At each step, the pages state the present, and equal
 // reloaded ones.
 //
-//weir:heavy
+//weir:full-only
 func TestLivePages(t *testing.T) {
 	need(t, "qemu-io")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*scenarioTimeout)

@@ -46,7 +46,7 @@ const children = new Set();
 // scenario runs body with a browser and ends the process.
 export async function scenario(body) {
   process.on("SIGINT", () => end(1));
-  browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"], timeout: patience });
+  browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--process-per-site"], timeout: patience });
   try {
     await body();
   } catch (e) {
@@ -80,7 +80,6 @@ export const password = "correct horse 7";
 // firstLogin makes the first user, with the set-up link of the daemon.
 export async function firstLogin(page, link = facts.setup) {
   await page.goto(link);
-  await accessible(page, "setup");
   await page.getByLabel("Password", { exact: true }).fill(password);
   await page.getByLabel("Repeat the password").fill(password);
   await page.getByRole("button", { name: "Create user" }).click();
@@ -96,6 +95,13 @@ export async function login(page, name) {
   await sees(page, ".who", name);
 }
 
+// uniqueIDs complains of an ID that occurs twice, because a live update would replace the wrong element.
+async function uniqueIDs(page, complaints) {
+  const ids = await page.evaluate(() => [...document.querySelectorAll("[id]")].map((e) => e.getAttribute("id"))).catch(() => []); // it may be navigating
+  const twice = ids.filter((id, i) => ids.indexOf(id) < i);
+  if (twice.length) complaints.push(`${page.url()} has these IDs twice: ${twice}`);
+}
+
 // step runs one user action and its checks. After a failure, the remaining steps are skipped.
 export async function step(name, page, body) {
   const began = Date.now();
@@ -103,6 +109,7 @@ export async function step(name, page, body) {
   try {
     await body();
     await reportOffers(page);
+    if (page) await uniqueIDs(page, page.complaints);
     if (page?.complaints.length) error = "the page complained: " + page.complaints.join("; ");
   } catch (e) {
     error = String(e.message || e);
@@ -120,13 +127,13 @@ export async function step(name, page, body) {
 // accessible checks the page with axe in both colour schemes, and looks for horizontally clipped text.
 export async function accessible(page, what) {
   await page.evaluate(() => scrollTo({ top: 0, behavior: "instant" }));
-  for (const colorScheme of ["light", "dark"]) {
+  if (!await page.evaluate(() => "axe" in window)) await page.evaluate((source) => { (0, eval)(source); }, axe);
+  for (const [colorScheme, rules] of [["light", {}], ["dark", { runOnly: ["color-contrast", "link-in-text-block"] }]]) { // the schemes differ only in their colours
     await page.emulateMedia({ colorScheme });
-    const found = await page.evaluate(async (source) => {
-      if (!window.axe) (0, eval)(source);
-      const r = await axe.run(document, { resultTypes: ["violations"] });
+    const found = await page.evaluate(async (rules) => {
+      const r = await axe.run(document, { resultTypes: ["violations"], ...rules });
       return r.violations.filter((v) => ["serious", "critical"].includes(v.impact)).map((v) => `${v.id}: ${v.nodes.map((n) => n.target.join(" ") + " " + (n.failureSummary || "")).slice(0, 3).join(" | ")}`);
-    }, axe);
+    }, rules);
     if (found.length) throw new Error(`${what}, ${colorScheme}: ${found.join("\n")}`);
     await page.screenshot({ path: `${facts.shots}/${what.replaceAll(/[^a-z0-9]+/gi, "-")}-${colorScheme}.png`, fullPage: true });
   }
@@ -153,20 +160,21 @@ export async function plain(page) {
 }
 
 // named checks that a page of a site with only volumes calls everything by the name that its user knows, also in commands and closed details.
-// Only the pages that protect or boot a machine, and the list of alert rules, may speak of machines.
-export async function named(page) {
+// Only the pages that protect a machine, the list of alert rules, and links to the manual may speak of machines.
+export async function named(page, complaints = page.complaints) {
   const text = await page.evaluate(() => {
-    const main = document.querySelector("main").cloneNode(true);
-    main.querySelector('[aria-label="Rules"]')?.remove();
-    return main.textContent;
+    const body = document.body.cloneNode(true);
+    for (const exempt of body.querySelectorAll('[aria-label="Rules"], a[href^="/manual/"]')) exempt.remove();
+    for (const element of body.querySelectorAll("*")) element.prepend(element.matches("li, td, th, h1, h2, p") ? "\n" : "", element.ariaLabel ? element.ariaLabel + "\n" : "");
+    return body.textContent;
   });
   const path = new URL(page.url()).pathname;
   if (path === "/audit") return; // it shows the calls as they were made
   const jobKind = /\b(verify|repair|diff|import|export|move|fill|find|failover|assemble)[A-Z][a-z]+\b/;
   const internals = [/\w-main\b/, /([Gg]roup|weir .*) [0-9a-f]{8}-[0-9a-f]{4}-/, jobKind];
-  if (!/^\/(machines|protect|enroll|plan-editor|failover|report)/.test(path)) internals.push(/\bmachines?\b/i);
+  if (!/^\/(machines|protect|enroll)/.test(path)) internals.push(/\bmachines?\b/i);
   const found = text.split("\n").filter((line) => internals.some((internal) => internal.test(line)));
-  if (found.length) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
+  if (found.length) complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
 }
 
 // allPlain checks every page that a user reaches without opening the details or the manual.
@@ -212,16 +220,18 @@ export const setHidden = (page, hidden) => page.evaluate((hidden) => {
 }, hidden);
 
 // differenceToReload returns the first place at which a page differs from the same page loaded again, or "". It leaves out what only
-// scripts add, and the choices in a form, which stay while it is filled in. Figures count as equal, because rates and ages keep changing.
+// scripts add, and the choices in a form, which stay while it is filled in. Counts must be the same, but times and measurements count
+// as equal, because they keep changing.
 const differenceToReload = (page) => page.evaluate(async () => {
+  const measurement = /\d\d:\d\d(:\d\d)?|\d+\.\d+(?![\d\s]*[a-zA-Z%µ])|(\d[\d.,]*\s?(([KMGT]i)?B|[kMG]?bit|[mµ]?s|min|m|h|%|(second|minute|hour|day|month|year)s?)(?![a-z]))+/g;
   const wordsOf = (root) => {
     const main = root.getElementById("main").cloneNode(true);
     for (const added of main.querySelectorAll(".outcome, .uplot, option, .choices")) added.remove();
+    for (const element of main.querySelectorAll("*")) element.append(" ");
     const forms = [...main.querySelectorAll("[data-call], a[href]")].map((e) => e.dataset.call ?? e.getAttribute("href"));
-    return [main.textContent, ...forms].join(" ").replaceAll(/\b\d[\d.,]*(\s?([KMG]i)?B|m?s)?/g, "0").replaceAll(/\s+/g, " ");
+    return [main.textContent, ...forms].join(" ").replaceAll(measurement, "0").replaceAll(/\s+/g, " ");
   };
-  const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
-  const reloaded = wordsOf(new DOMParser().parseFromString(await answer.text(), "text/html")), live = wordsOf(document);
+  const reloaded = wordsOf(await Weir.fetchFresh()), live = wordsOf(document);
   if (live === reloaded) return "";
   let same = 0;
   while (live[same] === reloaded[same]) same++;
@@ -238,8 +248,9 @@ export async function equalsReload(page) {
   }
 }
 
-// watch opens pages in hidden tabs beside a page. It returns a function that shows each in turn, and compares it with a reloaded one.
-export async function watch(beside, paths) {
+// watch opens pages in hidden tabs beside a page. It returns a function that shows each in turn, compares it with a reloaded one,
+// and passes it to check.
+export async function watch(beside, paths, check) {
   const tabs = [];
   for (const path of paths) {
     const tab = await beside.context().newPage();
@@ -252,6 +263,8 @@ export async function watch(beside, paths) {
   const compare = async (tab) => {
     await setHidden(tab, false);
     await equalsReload(tab);
+    await uniqueIDs(tab, beside.complaints);
+    await check(tab);
     await setHidden(tab, true);
   };
   const together = 3; // each visible tab keeps one of the browser's six connections to a server

@@ -1,7 +1,7 @@
 // Volumes leave their gateway and return. After each step, the open pages and the hidden tabs are compared with reloaded ones.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { scenario, open, step, sees, accessible, ask, equalsReload, firstLogin, login, watch, facts } from "./lib.mjs";
+import { scenario, open, step, sees, accessible, ask, equalsReload, firstLogin, login, named, watch, run, facts } from "./lib.mjs";
 
 // attach connects a host, which stays until the returned function detaches it or the scenario ends.
 async function attach(gateway, volume) {
@@ -21,19 +21,37 @@ await scenario(async () => {
     if (found) throw new Error(`${page.url()} shows “${found[0]}”`);
   };
 
-  await firstLogin(node);
-  await firstLogin(home, facts.homeSetup);
   const failback = "/failback?machine=gw1";
-  const compareAtNode = await watch(node, ["/", "/failover", failback, "/groups", "/groups/gw1%2Fdb", "/groups/gw1%2Fweb/migration",
-    "/volumes", "/migrations", "/cluster", "/recovery", "/jobs"]);
-  const compareAtHome = await watch(home, ["/", failback, "/groups/web", "/groups/web/migration", "/groups", "/volumes/db", "/volumes"]);
+  const check = (page) => named(page, node.complaints);
+
+  let compareAtNode, compareAtHome;
+  await step("the node's tabs are opened", node, async () => {
+    await firstLogin(node);
+    compareAtNode = await watch(node, ["/", "/failover", failback, "/groups", "/groups/gw1%2Fdb", "/groups/gw1%2Fweb/migration",
+      "/volumes", "/migrations", "/cluster", "/recovery", "/jobs"], check);
+  });
+  await step("the home's tabs are opened", home, async () => {
+    await firstLogin(home, facts.homeSetup);
+    compareAtHome = await watch(home, ["/", failback, "/groups/web", "/groups/web/migration", "/groups", "/volumes/db", "/volumes"], check);
+  });
 
   let homeIsUp = true;
   const stage = (name, body) => step(name, node, async () => {
     await body();
     await equalsReload(node);
+    await check(node);
     await compareAtNode();
-    if (homeIsUp) await compareAtHome();
+    if (!homeIsUp) return;
+    await equalsReload(home);
+    await compareAtHome();
+    node.complaints.push(...home.complaints);
+  });
+
+  await stage("a host writes", async () => {
+    await home.goto("/");
+    const { code, out } = await run("qemu-io", "-f", "raw", "-c", "write -P 6 0 3M", `nbd://${facts.home}/web`).done;
+    if (code !== 0) throw new Error(out);
+    await sees(home, "#day", /Hosts changed 3.0 MiB/);
   });
 
   await stage("the site is ready only when a gateway can serve", async () => {
@@ -42,11 +60,11 @@ await scenario(async () => {
     await accessible(node, "no-server");
     await node.getByRole("link", { name: "assign it to the site of this node" }).click();
     await node.getByText("Assign a gateway to a site").click();
-    await node.getByLabel("Name of the gateway").fill("gw2");
+    await node.getByLabel("Gateway", { exact: true }).selectOption("gw2");
     await node.getByLabel("Name of the site").fill("standby");
     await node.getByLabel("Node p1 is at this site too").check();
     await press(node, "Assign gateway");
-    await sees(node, ".outcome.ok", "Site standby has gw2 and p1");
+    await sees(node, ".outcome.ok", "Site standby has gateway gw2 and node p1");
     await sees(node, "#sites tbody", "gw2");
     await accessible(node, "sites");
     await node.goto("/");
@@ -57,6 +75,10 @@ await scenario(async () => {
     await node.goto("/plan-editor");
     await press(node, "Save plan");
     await sees(node, ".cardhead .word.ok", "ready");
+    for (const path of ["/recovery/site", "/plan-editor", "/drill?plan=site", "/move?plan=site", "/failover?plan=site&host=gw1", "/report"]) {
+      await node.goto(path);
+      await check(node);
+    }
     await home.goto("/groups/web/migration");
     await press(home, "Start migration");
     await node.goto("/groups/gw1%2Fweb/migration");
@@ -70,7 +92,7 @@ await scenario(async () => {
     await press(home, "Cut over");
     await node.goto("/");
     await sees(node, "#next-step", "Serve the volumes");
-    await lacks(node, /.*\bmachines?\b.*/i);
+    await check(node);
     await node.locator("#next-step").click();
     await sees(node, "h2", "Serve the volumes that were cut over");
     await accessible(node, "cut-over");
