@@ -45,6 +45,7 @@ func TestFailover(t *testing.T) {
 	advice.Omit("weir failover gw* --serve", "this standby site has no gateway")
 	advice.Omit("weir failover gw", "a form releases the disks instead")
 	advice.Omit("weir migrate close *", "the scenario needs a group that nothing protects")
+	advice.Omit("weir migrate cutover gw/erp", "the scenario needs a group that nothing protects")
 	advice.Omit("weir group takeover *", "the gateway never returns")
 
 	facts := map[string]any{
