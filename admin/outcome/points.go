@@ -51,7 +51,7 @@ func points() []describer {
 		}),
 
 		call(calls.SetRetention, func(_ calls.ToGroup[api.RetentionSet], p api.RetentionPlan) Outcome {
-			return ruleSet(p.Retention, len(p.Drops)+p.Unlisted, p.JournalRemoved)
+			return ruleSet(p.Retention, len(p.Drops)+p.Unlisted, p.JournalRemoved).but(p.JournalNote())
 		}),
 		call(calls.SetDefaults, func(_ calls.With[api.DefaultsSet], d api.Defaults) Outcome {
 			return ruleSet(d.Retention, int(d.Drops), d.JournalRemoved)
@@ -67,6 +67,9 @@ func snapshot(s api.Snapshot, verb string) Outcome {
 		out = out.and("It is kept until you delete it.")
 	} else {
 		out = out.and("It expires at %s.", api.TimeText(s.Expires))
+	}
+	if s.Name == api.LatestPoint {
+		out = out.but("in commands, " + s.Name + " now means this snapshot instead of the newest point")
 	}
 	return out.but(unreadable(s)).link("Show the snapshot", snapshotPath(s))
 }
