@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 )
@@ -119,4 +120,36 @@ func TestThresholds(t *testing.T) {
 
 func dataSpace(free uint64) []api.Space {
 	return []api.Space{{Path: "/", Uses: []string{api.SpaceData}, FreeBytes: free, SizeBytes: 1 << 40}}
+}
+
+// Without the daemon's configuration, the default addresses are checked, which are on loopback.
+func TestPortsOfTheRunningDaemon(t *testing.T) {
+	listen := func() string {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() })
+		return l.Addr().String()
+	}
+
+	c := config.Default()
+	c.Data = t.TempDir()
+	c.ISCSI = listen()
+	c.NBD = listen()
+	c.Admin = config.Off
+	c.Listen = config.Off
+
+	_, port, _ := net.SplitHostPort(c.ISCSI)
+	daemon := runfile.Daemon{Addresses: api.Addresses{ISCSI: "[::]:" + port}}
+	announced, err := runfile.Announce(c.Data, daemon, func(path string, b []byte) error { return os.WriteFile(path, b, 0o600) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer announced.Withdraw()
+
+	var r report
+	r.ports(c)
+	worst(t, r.findings, "ports", c.ISCSI+" is in use by the running daemon")
+	worst(t, r.findings, "ports", c.NBD+" is in use by another program")
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -90,17 +91,15 @@ func (r *report) ports(c config.Config) {
 		r.add("ports", Warning, "restart the node after the change", "%v", err)
 	}
 
-	running := make(map[string]bool)
+	var own []string // the addresses of the running daemon
 	if c.Data != "" {
 		if d, err := runfile.InDir(c.Data); err == nil {
 			a := d.Addresses
-			for _, l := range strings.Split(strings.Join([]string{a.Admin, a.NBD, a.ISCSI, a.Provider, a.NBDListeners, a.ISCSIListeners}, ","), ",") {
-				running[l] = true
-				if _, port, _ := net.SplitHostPort(l); config.Wildcard(l) {
-					running[":"+port], running["0.0.0.0:"+port] = true, true
-				}
-			}
+			own = strings.Split(strings.Join([]string{a.Admin, a.NBD, a.ISCSI, a.Provider, a.NBDListeners, a.ISCSIListeners}, ","), ",")
 		}
+	}
+	isOwn := func(address string) bool {
+		return slices.ContainsFunc(own, func(other string) bool { return overlap(address, other) })
 	}
 
 	for _, p := range []struct{ name, setting string }{{"admin", c.Admin}, {"nbd", c.NBD}, {"iscsi", c.ISCSI}, {"listen", c.Listen}} {
@@ -110,10 +109,18 @@ func (r *report) ports(c config.Config) {
 		}
 		for _, l := range list {
 			if l.Network == "tcp" {
-				r.port(p.name, l.Address, running[l.Address] || p.name == "listen" && c.Advertise != "" && running[c.Advertise])
+				r.port(p.name, l.Address, isOwn(l.Address) || (p.name == "listen" && isOwn(c.Advertise)))
 			}
 		}
 	}
+}
+
+// overlap reports whether a listener at one TCP address occupies the other one.
+func overlap(a, b string) bool {
+	_, portA, _ := net.SplitHostPort(a)
+	_, portB, _ := net.SplitHostPort(b)
+	sharesHost := a == b || config.Wildcard(a) || config.Wildcard(b)
+	return portA != "" && portA == portB && sharesHost
 }
 
 func (r *report) port(name, addr string, ours bool) {
