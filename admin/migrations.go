@@ -2,9 +2,11 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Migrations moves a group's machines to its standby disks.
@@ -71,7 +73,13 @@ func migrationRoutes(b Backend) []*route {
 			return b.Runs.CutoverVolumes(ctx, in.Body, report)
 		}),
 		progressRoute(calls.FinishMove, func(ctx context.Context, in calls.With[api.MoveRequest], report func(api.Progress)) (api.FinishedMove, error) {
-			return b.Failovers.FinishMove(ctx, in.Body.Name, report)
+			done, err := b.Failovers.FinishMove(ctx, in.Body.Name, report)
+			if err != nil {
+				return done, err
+			}
+
+			done.Notes = append(done.Notes, adviceAfterFinish(b.Overview.Status(), done)...)
+			return done, nil
 		}),
 		jsonRoute(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
 			items, err := b.Failovers.Failovers(ctx)
@@ -100,4 +108,25 @@ func migrationRoutes(b Backend) []*route {
 			return b.Failbacks.StopFailback(ctx, in.Group)
 		}),
 	}
+}
+
+// adviceAfterFinish returns what remains to be done at the new home.
+func adviceAfterFinish(st api.Status, done api.FinishedMove) (notes []string) {
+	alone := false
+	for _, g := range done.Groups {
+		seen, _ := st.Group(g.ID) // nothing is advised for an unknown group
+		alone = alone || seen.Recovery.OneComputer
+
+		plan, _ := api.PlanOf(st.Plans, g.ID)
+		note := api.Step("Plan "+plan+" would serve the volumes where they already are. Remove them from it, or delete it", "weir recovery delete "+shell.Word(plan))
+		if plan != "" && !slices.Contains(notes, note) {
+			notes = append(notes, note)
+		}
+	}
+
+	if alone {
+		notes = append(notes, "One computer has all current copies of these volumes, so keep the old disks until another site protects the volumes.",
+			api.OneComputerAdvice)
+	}
+	return notes
 }

@@ -99,10 +99,17 @@ func (f *finishing) findGroups(ctx context.Context) (err error) {
 
 	f.groups = append(f.groups, failedOver...)
 	f.result.Revoked = f.cluster.Contact(gateway) == contact.Revoked
-	if len(f.groups) == 0 && !f.result.Revoked {
-		return api.WithAdvice(fmt.Errorf("%w: this site serves no volumes whose home is gateway %.64q, so there is no move to finish", api.ErrNotFound, gateway),
-			api.Step("to list the groups with their gateways", "weir group list"))
+	if len(f.groups) > 0 {
+		return nil
 	}
+
+	leftovers := api.Step("to find the outdated disks of a move that is already finished, run on its old gateway", "weir events")
+	if !f.result.Revoked {
+		return api.WithAdvice(fmt.Errorf("%w: this site serves no volumes whose home is gateway %.64q, so there is no move to finish", api.ErrNotFound, gateway),
+			api.Step("to list the groups with their gateways", "weir group list"), leftovers)
+	}
+
+	f.note(leftovers)
 	return nil
 }
 
@@ -146,7 +153,7 @@ func (f *finishing) checkServed(ctx context.Context, i int) error {
 // releaseCopies has the former home set its copies aside, and finds out whether it has anything else.
 func (f *finishing) releaseCopies(ctx context.Context) error {
 	gateway := f.result.Gateway
-	if state := f.cluster.Contact(gateway); state != contact.Online && state != contact.Unknown {
+	if !f.mayAnswer(gateway) {
 		f.noteUnreachable()
 		return nil
 	}
@@ -172,19 +179,35 @@ func (f *finishing) releaseCopies(ctx context.Context) error {
 		if refusals[i] != nil {
 			f.noteCopy(g, refusals[i].Error())
 		} else if len(replies[i].Leftovers) == 0 {
-			f.note(api.Step("An earlier command has deleted group "+describe.HomeGroup(g)+" at "+gateway+". To find its files, run on "+gateway, "weir events"))
+			f.note(api.Step("Group "+describe.HomeGroup(g)+" is already deleted at "+gateway+". To find its files, run on "+gateway, "weir events"))
 		}
 	}
 
-	switch reply, err := f.cluster.Ask(ctx, gateway, serveorder.Request{Action: serveorder.List}); {
+	switch groups, err := f.GroupsAt(ctx, gateway); {
 	case errors.Is(err, api.ErrUnavailable), ctx.Err() != nil:
 		return cmp.Or(err, ctx.Err())
 	case err != nil:
 		f.result.Remains = "it has not listed its groups: " + err.Error()
-	case len(reply.Groups) > 0:
-		f.result.Remains = "it still has " + api.ShortList(reply.Groups, describe.NamesMax)
+	case len(groups) > 0:
+		f.result.Remains = "it still has " + api.ShortList(groups, describe.NamesMax)
 	}
 	return nil
+}
+
+func (s *Coordinator) mayAnswer(gateway string) bool {
+	state := s.cluster.Contact(gateway)
+	return state == contact.Online || state == contact.Unknown
+}
+
+// GroupsAt asks a gateway for the names of its groups that have volumes. The cluster learns of a
+// volume only with its first recovery point.
+func (s *Coordinator) GroupsAt(ctx context.Context, gateway string) ([]string, error) {
+	if !s.mayAnswer(gateway) {
+		return nil, errNoReply
+	}
+
+	reply, err := s.cluster.Ask(ctx, gateway, serveorder.Request{Action: serveorder.List})
+	return reply.Groups, err
 }
 
 func (f *finishing) note(text string) { f.result.Notes = append(f.result.Notes, text) }

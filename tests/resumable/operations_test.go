@@ -186,7 +186,7 @@ var operations = []operation{{
 	prepare: func(s *site) []command {
 		s.addPlan()
 		s.weir(node, "migrate cutover gw1")
-		return []command{{node, "migrate finish gw1"}}
+		return []command{{node, "migrate finish gw1 --yes"}}
 	},
 	finished:  []check{homeIs(standby), heldBy(standby), servedAt(standby)},
 	unchanged: []check{homeIs(home), heldBy(standby), servedAt(standby)},

@@ -53,7 +53,7 @@ func TestSiteMovesForGood(t *testing.T) {
 	s := newMovingSites(t)
 	s.shows(s.p1, "report", "gw1/shop")
 	s.lacks(s.weir(s.p1, "status"), "one computer")
-	s.refused(s.p1, "migrate finish gw1", "no move to finish")
+	s.refused(s.p1, "migrate finish gw1 --yes", "no move to finish")
 	s.refused(s.gw1, "migrate cutover gw1", "run on the node")
 
 	out := s.weir(s.p1, "migrate cutover gw1")
@@ -63,18 +63,19 @@ func TestSiteMovesForGood(t *testing.T) {
 	s.lacks(s.weir(s.p1, "recovery list"), "move.gw1")
 	s.has(s.weir(s.p1, "migrate cutover gw1"), "weir migrate finish gw1")
 	s.shows(s.p1, "status", "one computer has all copies of groups gw1/")
+	s.refused(s.p1, "migrate finish gw1", "add --yes")
 
 	// The old copies are all that is left if the destination does not work.
 	s.must(s.gw2.Stop())
 	s.shows(s.p1, "status", "gw2 was stopped")
-	s.refused(s.p1, "migrate finish gw1", "nothing was changed")
+	s.refused(s.p1, "migrate finish gw1 --yes", "nothing was changed")
 	s.gw2 = s.start(s.gw2.Spec)
 
-	out = s.awaitSuccess(s.p1, "migrate finish gw1")
+	out = s.awaitSuccess(s.p1, "migrate finish gw1 --yes")
 	s.has(out, "gateway gw1 is revoked", s.path("web.img"), "--replace-standby")
 	s.holds(regexp.MustCompile(`volume ds +(\S+)`).FindStringSubmatch(out)[1], 2)
 	s.holds(s.path("web.img"), 2)
-	s.has(s.weir(s.p1, "migrate finish gw1"), "is revoked")
+	s.has(s.weir(s.p1, "migrate finish gw1 --yes"), "is revoked", "weir events")
 	s.expectMoved()
 
 	s.shows(s.p1, "status", "one computer has all copies of groups gw2/")
@@ -83,6 +84,7 @@ func TestSiteMovesForGood(t *testing.T) {
 	}
 	s.refused(s.p1, "failback gw1")
 	s.refused(s.p1, "failback web")
+	s.shows(s.gw1, "status", "if its volumes have moved for good")
 
 	report := s.weir(s.p1, "report")
 	s.has(report, "gw2/shop", "one computer")
@@ -90,6 +92,43 @@ func TestSiteMovesForGood(t *testing.T) {
 
 	s.weir(s.gw2, "volume create more 1M --group shop")
 	s.write(s.gw2, "more", 3)
+}
+
+// No volume stays behind unnoticed, and no group leaves while another one lacks a standby disk.
+//
+//weir:extra
+func TestMoveOfUnreadyVolumes(t *testing.T) {
+	s := newMovingSites(t)
+	s.weir(s.gw1, "group create new")
+	s.weir(s.gw1, "volume create plain 1M --group new")
+	s.write(s.gw1, "plain", 5)
+	s.refused(s.p1, "migrate cutover gw1", "nothing was changed", "weir disk add plain raw")
+	s.write(s.gw1, "web", 2)
+
+	s.weir(s.gw1, "disk add plain raw", s.path("standby/plain.img"))
+	s.weir(s.gw1, "wait plain")
+
+	// The cluster does not learn of this volume.
+	s.must(s.gw1.Stop())
+	s.gw1.Spec.Args = append(s.gw1.Spec.Args, "--epoch", "1h")
+	s.gw1 = s.start(s.gw1.Spec)
+	s.awaitSuccess(s.gw1, "wait plain")
+	s.weir(s.gw1, "group create late")
+	s.weir(s.gw1, "volume create unsent 1M --group late")
+
+	s.refused(s.p1, "migrate cutover gw1", "nothing was changed", "group late")
+	s.write(s.gw1, "web", 2)
+	s.weir(s.gw1, "volume delete unsent --yes")
+
+	// A host keeps its group at home, and the message says what has become of the others.
+	host, err := s.login(s.uri(s.gw1, "plain"), "host")
+	s.must(err)
+	s.refused(s.p1, "migrate cutover gw1", "1 of 3 groups have not moved", "weir volume attach ds web --replace")
+	s.expectMoved()
+	s.must(host.Logout())
+
+	s.weir(s.p1, "migrate cutover gw1")
+	s.holds(s.uri(s.gw2, "plain"), 5)
 }
 
 // The old gateway has another group, and is off while the move is finished.
@@ -100,7 +139,7 @@ func TestFormerHomeReturns(t *testing.T) {
 	home := s.uri(s.gw1, "web")
 	s.weir(s.p1, "migrate cutover web")
 	s.loseHome()
-	s.has(s.weir(s.p1, "migrate finish gw1"), "it still has main", "weir group delete shop")
+	s.has(s.weir(s.p1, "migrate finish gw1 --yes"), "it still has main", "weir group delete shop")
 
 	s.gw1 = s.start(s.gw1.Spec)
 	s.shows(s.gw1, "status", "gateway gw2 is the home")
@@ -127,7 +166,7 @@ func TestNoFailbackToRevokedGateway(t *testing.T) {
 	s.shows(s.p1, "status", "weir setup standby")
 	s.lacks(s.weir(s.p1, "status"), "failback")
 	s.refused(s.p1, "failback gw1", "weir migrate finish gw1")
-	s.has(s.weir(s.p1, "migrate finish gw1"), "gateway gw1 is revoked")
+	s.has(s.weir(s.p1, "migrate finish gw1 --yes"), "gateway gw1 is revoked")
 	s.write(s.gw2, "ds", 2)
 }
 
@@ -151,7 +190,7 @@ func TestFinishAfterFailover(t *testing.T) {
 			if returned {
 				start()
 			}
-			s.has(s.weir(s.p1, "migrate finish gw1"), "It is not revoked", "never sent")
+			s.has(s.weir(s.p1, "migrate finish gw1 --yes"), "It is not revoked", "never sent")
 			if !returned {
 				start()
 			}
@@ -180,7 +219,7 @@ func TestMoveSurvivesKills(t *testing.T) {
 				s := newMovingSites(t)
 				s.interrupt("migrate cutover gw1", victim, at.cutover)
 				s.expectMoved()
-				s.has(s.interrupt("migrate finish gw1", victim, at.finish), "gateway gw1 is revoked")
+				s.has(s.interrupt("migrate finish gw1 --yes", victim, at.finish), "gateway gw1 is revoked")
 				s.expectMoved()
 				s.shows(s.p1, "status", "one computer has all copies of groups gw2/")
 				s.lacks(s.weir(s.p1, "status"), "failback")

@@ -271,7 +271,7 @@ func TestPlannedMoveServes(t *testing.T) {
 	s.has(s.weir(s.p1, "migrate cutover gw1"), "weir migrate finish gw1")
 	s.holds(s.uri(s.gw2, "ds"), 3)
 	s.holds(s.uri(s.gw2, "web"), 4)
-	s.has(s.weir(s.p1, "migrate finish gw1"), "weir recovery delete site")
+	s.has(s.weir(s.p1, "migrate finish gw1 --yes"), "weir recovery delete site")
 }
 
 // The node or the gateway is killed as soon as a step has left its file. Repeating the command then

@@ -133,7 +133,9 @@ func (r *Renewer) Health(c *Client) api.Health {
 			State:  api.HealthDegraded,
 			Rule:   api.RuleProviders,
 			Reason: "replication is off: " + refused.Error(),
-			Action: api.Steps(api.Step("to readmit this gateway, create a token on a provider node", "weir cluster token --role gateway --name "+quoted),
+			Action: api.Steps(
+				api.Step("if its volumes have moved for good, remove Weir here, or make this computer their standby host", "weir setup standby"),
+				api.Step("to readmit this gateway, create a token on a provider node", "weir cluster token --role gateway --name "+quoted),
 				"then move "+daemon.CertsDir(r.proc.Config)+" away, and start the gateway with --name "+quoted+" --token TOKEN"),
 		}
 	}

@@ -399,3 +399,5 @@ func (s *fakeSite) ServeMoved(context.Context, api.FailoverGroupsRequest, func(a
 func (s *fakeSite) ReadSample(context.Context, *rpc.PointInfo, string) (int64, error) {
 	return 0, s.readErr
 }
+
+func (s *fakeSite) GroupsAt(context.Context, string) ([]string, error) { return nil, nil }

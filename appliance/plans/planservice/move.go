@@ -133,16 +133,24 @@ func (s *Service) obstacles(ctx context.Context, p *plan, groups groupSet, ids m
 // cluster forgets a disk when the cutover detaches it.
 func standbyDisks(m api.RunMachine, g *rpc.GroupStatus, disks []api.Disk, node string) (out []api.RunDisk, _ error) {
 	for _, v := range g.GetVolumes() {
-		i := slices.IndexFunc(disks, func(d api.Disk) bool {
-			return d.GroupID == m.GroupID && d.VolumeID == describe.UUID(v.GetVolume()) && describe.UsableDisk(d.State) && d.Point.Digest != "" && reachable(d.Kind, d.Node, node)
-		})
+		own := disksOf(m.GroupID, v, disks, node)
+		i := slices.IndexFunc(own, isFilled)
 		if i < 0 {
-			return nil, fmt.Errorf("%w: the migration of %s has no filled standby disk for volume %s on node %s", api.ErrConflict, m.Group, v.GetName(), node)
+			return nil, fmt.Errorf("%w: %s has no filled standby disk for volume %s on node %s", api.ErrConflict, m.Group, v.GetName(), node)
 		}
-		out = append(out, api.RunDisk{ID: disks[i].ID, Volume: v.GetName(), Kind: disks[i].Kind, Place: disks[i].Place})
+		out = append(out, api.RunDisk{ID: own[i].ID, Volume: v.GetName(), Kind: own[i].Kind, Place: own[i].Place})
 	}
 	return out, nil
 }
+
+// disksOf returns the standby disks of a volume that a node can reach.
+func disksOf(groupID string, v *rpc.VolumeState, disks []api.Disk, node string) []api.Disk {
+	return slices.DeleteFunc(slices.Clone(disks), func(d api.Disk) bool {
+		return d.GroupID != groupID || d.VolumeID != describe.UUID(v.GetVolume()) || !reachable(d.Kind, d.Node, node)
+	})
+}
+
+func isFilled(d api.Disk) bool { return describe.UsableDisk(d.State) && d.Point.Digest != "" }
 
 func withIDs(disks []api.Disk, ids []string) []api.Disk {
 	return slices.DeleteFunc(slices.Clone(disks), func(d api.Disk) bool { return !slices.Contains(ids, d.ID) })

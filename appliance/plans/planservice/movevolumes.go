@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -30,6 +31,7 @@ type volumeMove struct {
 
 	plans  []*plan
 	groups groupSet
+	disks  []api.Disk
 	ids    []string // of the groups that move
 	notes  []string
 }
@@ -41,6 +43,15 @@ func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report
 	if err := v.selectGroups(ctx); err != nil {
 		return api.Move{}, err
 	}
+
+	// Nothing may delay the groups whose volumes are closed.
+	resumes := v.hasBegun()
+	if !resumes {
+		if err := v.checkComplete(ctx); err != nil {
+			return api.Move{}, err
+		}
+	}
+
 	if err := v.planTheRest(ctx); err != nil {
 		return api.Move{}, err
 	}
@@ -52,7 +63,17 @@ func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report
 	}
 
 	served, err := v.serve(ctx)
-	return api.Move{Groups: served, Notes: v.notes}, err
+	if err != nil {
+		return api.Move{}, err
+	}
+
+	if resumes {
+		for _, name := range v.unknownGroups(ctx) {
+			v.notes = append(v.notes, api.Step(v.name+"/"+name+" is left out, because it has no recovery point yet. When it has one, run",
+				api.MoveCommand(v.name)))
+		}
+	}
+	return api.Move{Groups: served, Notes: v.notes}, nil
 }
 
 // selectGroups finds the groups of the request. It waits for the report of a gateway that has just
@@ -68,14 +89,13 @@ func (v *volumeMove) selectGroups(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		disks, err := v.cluster.Disks(ctx)
-		if err != nil {
+		if v.disks, err = v.cluster.Disks(ctx); err != nil {
 			return err
 		}
 
 		unreported := slices.ContainsFunc(named, func(id string) bool {
 			g := v.groups[id]
-			hasDisk := slices.ContainsFunc(disks, func(d api.Disk) bool { return d.GroupID == id })
+			hasDisk := slices.ContainsFunc(v.disks, func(d api.Disk) bool { return d.GroupID == id })
 			return g.GetContact().GetPolicy().GetMigrating() && !leftHome(g) && !hasDisk
 		})
 		if !unreported || time.Now().After(giveUp) {
@@ -208,6 +228,64 @@ func (v *volumeMove) planTheRest(ctx context.Context) (err error) {
 	return err
 }
 
+// hasBegun reports whether an earlier attempt may have left a group between the sites. Only a plan
+// knows what such a group needs.
+func (v *volumeMove) hasBegun() bool {
+	return slices.ContainsFunc(v.ids, func(id string) bool {
+		p, _ := v.entryOf(id)
+		return describe.HasLeft(v.groups[id]) || (p != nil && !leftHome(v.groups[id]))
+	})
+}
+
+// checkComplete refuses the move if a group would stay behind for want of data at this site.
+func (v *volumeMove) checkComplete(ctx context.Context) error {
+	var lacking, commands []string
+	var gateway string
+	for _, id := range v.ids {
+		g := v.groups[id]
+		for _, volume := range g.GetVolumes() {
+			name, own := volume.GetName(), disksOf(id, volume, v.disks, v.node())
+			if leftHome(g) || slices.ContainsFunc(own, isFilled) {
+				continue
+			}
+
+			gateway = g.GetGatewayName()
+			lacking = append(lacking, "volume "+name)
+			if len(own) == 0 {
+				commands = append(commands, shell.Join("weir", "disk", "add", name, "raw", "/path/to/"+name+".img"))
+			}
+			commands = append(commands, "weir wait "+shell.Word(name))
+		}
+	}
+
+	for _, name := range v.unknownGroups(ctx) {
+		gateway = v.name
+		lacking = append(lacking, "group "+name)
+		commands = append(commands, "weir group show "+shell.Word(name))
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+
+	return api.WithAdvice(fmt.Errorf("%w: nothing was changed, because node %s has no filled standby disk for %s",
+		api.ErrConflict, v.node(), api.ShortList(lacking, describe.NamesMax)),
+		api.Step("repeat the command when the disks are filled, or move the other groups by name. For the disks, run on "+gateway, commands...))
+}
+
+// unknownGroups returns, for the move of a whole gateway, its groups that have no recovery point yet.
+// A gateway that does not answer cannot cut over either, so that is no error here.
+func (v *volumeMove) unknownGroups(ctx context.Context) []string {
+	known, ofGateway, _ := v.groups.called(v.name) // selectGroups has accepted the name
+	if !ofGateway {
+		return nil
+	}
+
+	names, _ := v.failovers.GroupsAt(ctx, v.name)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(known, func(id string) bool { return describe.HomeGroup(v.groups[id]) == name })
+	})
+}
+
 // cutOver moves those of the groups that are in p, and returns an error unless all are served.
 func (v *volumeMove) cutOver(ctx context.Context, p *plan) error {
 	members := p.memberIDs()
@@ -230,17 +308,43 @@ func (v *volumeMove) cutOver(ctx context.Context, p *plan) error {
 		return err
 	}
 
-	var failures []string
+	return v.checkRun(ctx, run, ids)
+}
+
+// checkRun returns an error if the run has not served all of the groups. It says where each volume
+// can be used now.
+func (v *volumeMove) checkRun(ctx context.Context, run api.Run, ids []string) error {
+	var failures, moved []string
 	for _, m := range run.Machines {
-		if slices.Contains(ids, m.GroupID) && !succeeded(m.Result) {
+		switch {
+		case !slices.Contains(ids, m.GroupID):
+		case succeeded(m.Result):
+			for _, volume := range v.groups[m.GroupID].GetVolumes() {
+				moved = append(moved, volume.GetName())
+			}
+		case v.hasLeftHome(ctx, m.GroupID):
+			failures = append(failures, m.Group+" is closed at both sites: "+cmp.Or(m.Explanation, run.Error))
+		default:
 			failures = append(failures, m.Group+": "+cmp.Or(m.Explanation, run.Error))
 		}
 	}
-	if len(failures) > 0 {
-		return api.WithAdvice(fmt.Errorf("%w: %d of %d groups have not moved:\n%s", api.ErrConflict, len(failures), len(ids), strings.Join(failures, "\n")),
-			v.repeatAdvice())
+	if len(failures) == 0 {
+		return nil
 	}
-	return nil
+
+	err := fmt.Errorf("%w: %d of %d groups have not moved:\n%s", api.ErrConflict, len(failures), len(ids), strings.Join(failures, "\n"))
+	if len(moved) == 0 {
+		return api.WithAdvice(err, v.repeatAdvice())
+	}
+
+	attach := api.Step("the other groups have moved, and this site serves their volumes. To print the steps for their hosts, run on the gateway of this site",
+		recipe.Command(recipe.Replace, moved...))
+	return api.WithAdvice(err, v.repeatAdvice(), attach)
+}
+
+func (v *volumeMove) hasLeftHome(ctx context.Context, id string) bool {
+	groups, _ := v.Service.groups(ctx) // the failure is reported even without this detail
+	return leftHome(groups[id])
 }
 
 func (v *volumeMove) repeatAdvice() string {

@@ -50,7 +50,7 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 		}, showMigration),
 	}
 
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask if hosts are still attached")
+	c.Flags().BoolVar(&yes, "yes", false, "at a gateway: do not ask if hosts are still attached")
 	return c
 }
 

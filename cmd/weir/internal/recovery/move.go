@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,11 +28,8 @@ func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
 			return err
 		}
 
-		var st api.Status
-		if err := r.Do(func(d *client.Client) (err error) {
-			st, err = d.Status(c.Context())
-			return err
-		}); err != nil {
+		st, err := statusOfMover(c, r)
+		if err != nil {
 			return err
 		}
 
@@ -43,11 +39,12 @@ func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
 		})
 		switch {
 		case st.Role == api.RoleProvider && name == "":
-			return fmt.Errorf("%w: name the gateway whose volumes move, or one of its groups", exit.ErrUsage)
+			return api.WithAdvice(fmt.Errorf("%w: name the gateway whose volumes move, or one of its groups", exit.ErrUsage),
+				api.Step("to list the groups with their gateways", "weir group list"))
 		case st.Role == api.RoleProvider:
 		case st.Role == api.RoleGateway && !isHome && name == st.Node:
-			return api.WithAdvice(fmt.Errorf("%w: the destination moves the volumes of a gateway", api.ErrUnsupported),
-				api.Step("run on the node that has the standby disks", api.MoveCommand(name)))
+			return api.WithAdvice(fmt.Errorf("%w: %s is this computer's gateway, and the destination moves its volumes", api.ErrUnsupported, name),
+				api.Step("to move them away from here, run on the node that has their standby disks", api.MoveCommand(name)))
 		case isHome || !r.UseNode():
 			return atGateway(c, args)
 		}
@@ -59,10 +56,33 @@ func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
 	return c
 }
 
+// statusOfMover returns the status of the daemon that answers the command. A gateway without volumes
+// has nothing to cut over, so it leaves the command to the node on its computer.
+func statusOfMover(c *cobra.Command, r *cli.Remote) (st api.Status, err error) {
+	read := func(d *client.Client) (err error) {
+		st, err = d.Status(c.Context())
+		return err
+	}
+
+	if err := r.Do(read); err != nil {
+		return st, err
+	}
+	if st.Role == api.RoleGateway && len(st.Volumes) == 0 && r.UseNode() {
+		err = r.Do(read)
+	}
+	return st, err
+}
+
 func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[calls.With[api.MoveRequest], Out], name string) (Out, error) {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
-	return client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: api.MoveRequest{Name: name}}, b.Report)
+
+	out, err := client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: api.MoveRequest{Name: name}}, b.Report)
+	if isConnectionLost(err) {
+		return out, api.Advise(fmt.Errorf("%w: the connection to the node was lost before the command had a result", api.ErrUnavailable),
+			"no write is lost; when the node is running again, repeat the command")
+	}
+	return out, err
 }
 
 func showMove(p *output.Printer, m api.Move) {
@@ -89,43 +109,17 @@ func finishCommand(r *cli.Remote) *cobra.Command {
 	}
 
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.FinishedMove, error) {
-		if !yes && !cli.Confirmed(c, "The volumes of "+args[0]+" will stay at this site, and cannot be failed back. Finish the move?") {
-			return api.FinishedMove{}, errors.New("the move was not finished")
+		question := "The volumes of " + args[0] + " will stay at this site, and cannot be failed back. Finish the move?"
+		agreed := yes || (cli.AtTerminal(c) && cli.Confirmed(c, question))
+		if !agreed {
+			return api.FinishedMove{}, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage),
+				"to keep the volumes at this site and give up their failback, add --yes")
 		}
-
-		done, err := followMove(c, r, d, calls.FinishMove, args[0])
-		if err != nil {
-			return done, err
-		}
-
-		st, _ := d.Status(c.Context()) // the move is finished even without this advice
-		done.Notes = append(done.Notes, adviceAfterFinish(st, done)...)
-		return done, nil
+		return followMove(c, r, d, calls.FinishMove, args[0])
 	}, showFinished)
 
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask; required without a terminal")
 	return c
-}
-
-// adviceAfterFinish returns what remains to be done at the new home.
-func adviceAfterFinish(st api.Status, done api.FinishedMove) (notes []string) {
-	alone := false
-	for _, g := range done.Groups {
-		seen, _ := st.Group(g.ID) // nothing is advised for an unknown group
-		alone = alone || seen.Recovery.OneComputer
-
-		plan, _ := api.PlanOf(st.Plans, g.ID)
-		note := api.Step("Plan "+plan+" would serve the volumes where they already are. Remove them from it, or delete it", "weir recovery delete "+shell.Word(plan))
-		if plan != "" && !slices.Contains(notes, note) {
-			notes = append(notes, note)
-		}
-	}
-
-	if alone {
-		notes = append(notes, "One computer has all current copies of these volumes, so keep the old disks until another site protects the volumes.",
-			api.OneComputerAdvice)
-	}
-	return notes
 }
 
 func showFinished(p *output.Printer, done api.FinishedMove) {
