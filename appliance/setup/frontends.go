@@ -51,7 +51,8 @@ func ForVolume(ctx context.Context, protocol Protocol, adopt bool) (_ []Change, 
 	g := p.gateway
 	if !g.exists {
 		return nil, "", api.Advise(fmt.Errorf("%w: this computer is not a source host", api.ErrConflict),
-			"run the command on the gateway of the source site, or choose a gateway with --service or --context")
+			"run the command on the gateway of the source site, or choose a gateway with --service or --context. "+
+				"If that site is moving here, finish its move first")
 	}
 
 	if err := p.open(protocol); err != nil {

@@ -3,8 +3,10 @@ package setup
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -12,6 +14,8 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // After a finished move, the two computers can exchange their roles. The standby host, which has the
@@ -34,11 +38,40 @@ func hasOwnVolumes(ctx context.Context, gateway service.Role) bool {
 	return slices.ContainsFunc(st.Groups, func(g api.Group) bool { return len(g.Volumes) > 0 && g.Attached() && g.ServedFor == "" })
 }
 
-// isFormerHome reports whether a gateway is known to be revoked, and to have no volumes.
+// revocationWait is how long a gateway may take to learn that it was revoked.
+const revocationWait = 30 * time.Second
+
+// isFormerHome reports whether a gateway is known to be revoked, and to have no volumes. It waits
+// while an empty gateway neither reaches its cluster nor knows why.
 func isFormerHome(ctx context.Context, gateway service.Role) bool {
-	st, err := statusOf(ctx, gateway)
-	inUse := slices.ContainsFunc(st.Groups, func(g api.Group) bool { return len(g.Volumes) > 0 || g.Health.State == api.HealthStarting })
-	return err == nil && st.Outage != nil && st.Outage.Revoked && len(st.Groups) > 0 && !inUse
+	daemon, err := client.New(client.Options{Data: gateway.Data()})
+	if err != nil {
+		return false
+	}
+	defer daemon.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, revocationWait)
+	defer cancel()
+
+	for {
+		st, err := daemon.Status(ctx)
+		if err != nil || slices.ContainsFunc(st.Groups, func(g api.Group) bool { return len(g.Volumes) > 0 }) {
+			return false
+		}
+
+		starting := len(st.Groups) == 0 || slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Health.State == api.HealthStarting })
+		if !starting && st.Outage != nil && st.Outage.Revoked {
+			return true
+		}
+
+		// The status is cached, but this call needs the cluster.
+		if _, err := client.Do(ctx, daemon, calls.ListDiskCandidates, calls.None{}); err == nil {
+			return false
+		}
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return false
+		}
+	}
 }
 
 // checkNodeUnused refuses to give up this computer's node while anything but its own gateway needs it.
@@ -72,11 +105,30 @@ func (p *planner) checkNodeUnused(ctx context.Context) error {
 				api.Step("if the volumes stay here, first run", api.FinishCommand(home)))
 		case len(g.Volumes) == 0 || g.Recovery.State == api.RecoveryNotNeeded:
 		case g.Gateway.Name != p.gateway.identity.Identity.Name || g.Elsewhere != nil || !g.Attached():
-			return api.Advise(fmt.Errorf("%w: this computer is still the standby host of %s; nothing was changed", api.ErrConflict, g.Title()),
-				"move or retire that group first. To protect only new volumes at the other site, leave out --replace-standby")
+			return api.WithAdvice(fmt.Errorf("%w: this computer is still the standby host of %s; nothing was changed", api.ErrConflict, g.Title()),
+				"move or delete that group first. To protect only new volumes at the other site, leave out --replace-standby",
+				api.Step("if nothing of gateway "+g.Gateway.Name+" needs protection any more, run", "weir cluster revoke "+shell.Word(g.Gateway.Name)))
 		}
 	}
 	return nil
+}
+
+// formerSuffix marks the files of a retired node.
+const formerSuffix = ".former"
+
+// checkNotRetired refuses to start a retired node again by accident. Its recovery points are
+// outdated, and its cluster has revoked the gateway that the volumes came from.
+func (p *planner) checkNotRetired() error {
+	config, data := service.Provider.ConfigFile(), service.Provider.Data()
+	_, err := os.Stat(config + formerSuffix)
+	if err != nil || p.node.exists || p.node.identity == nil {
+		return nil
+	}
+
+	aside := data + formerSuffix + time.Now().Format("-20060102T150405")
+	return api.WithAdvice(fmt.Errorf("%w: %s still has the node that this computer has given up; nothing was changed", api.ErrConflict, data),
+		api.Step("to start a new cluster, move its outdated recovery points away, and repeat the command", shell.Join("mv", data, aside)),
+		api.Step("to start the former cluster again instead, first run", shell.Join("mv", config+formerSuffix, config)))
 }
 
 // retireNode plans the end of this computer's node. From then on, the gateway's standby host is as
@@ -87,7 +139,7 @@ func (p *planner) retireNode() {
 		if err := service.Run(ctx, "systemctl", "disable", "--now", node.Unit()); err != nil {
 			return err
 		}
-		return durable.Rename(node.ConfigFile(), node.ConfigFile()+".former")
+		return durable.Rename(node.ConfigFile(), node.ConfigFile()+formerSuffix)
 	}, "Stop and disable %s, and rename %s. The earlier recovery points are no longer offered, but stay in %s until you delete it.",
 		node.Unit(), node.ConfigFile(), node.Data())
 }

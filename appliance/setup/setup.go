@@ -172,6 +172,9 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.checkNotRetired(); err != nil {
+		return nil, err
+	}
 
 	node, gateway := p.node, p.gateway
 	if gateway.identity != nil && !sameCluster(node, gateway) && !p.rejoins {

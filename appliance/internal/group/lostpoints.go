@@ -21,7 +21,14 @@ func (g *Group) leaveLostCluster() error {
 	if f := g.Record.Get(); !slices.Contains(lost, f.Cluster) || f.ReadOnly != nil && f.Act == ActNone {
 		return nil
 	}
-	return g.Record.Change(func(f *Record) { f.Cluster = ident.ClusterID{} })
+
+	return g.Record.Change(func(f *Record) {
+		f.Cluster = ident.ClusterID{}
+
+		// The standby disks of a group that has moved here have become its volumes, so the new
+		// cluster gets no copy of their settings.
+		f.Standby.HadDisk = f.Standby.HadDisk || f.Arrival.Inherited
+	})
 }
 
 // RemainingHead returns the provider's newest point while that is older than the last commit of the
