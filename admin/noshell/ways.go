@@ -44,6 +44,7 @@ var buttons = map[string]Way{
 	"weir machine list":       {"On an appliance, open the page Machines instead.", "/machines"},
 	"weir migrate abort":      {"On an appliance, use “Cancel migration” on the page Migration of the gateway instead.", ""},
 	"weir migrate close":      {"On an appliance, use “Close migration” on the page Migration of the gateway instead.", ""},
+	"weir migrate finish":     {"On an appliance, use “Finish the move” on the page Migration of a node instead.", ""},
 	"weir migrate start":      {"On an appliance, use “Start migration” on the page Migration of the gateway instead.", ""},
 	"weir scrub":              {"On an appliance, use “Scrub the store” on the page Cluster instead.", ""},
 	"weir snapshot retention": {"On an appliance, use “Retention” in the settings of the group instead.", "/groups"},

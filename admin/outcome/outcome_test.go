@@ -69,6 +69,16 @@ var examples = map[string][]example{
 		{result: `{"items":[{"served":{"warnings":["no host may attach"]}}]}`, mark: Warning, text: "no host may attach"},
 		{result: `{"items":[]}`, mark: Unchanged},
 	},
+	"cutoverVolumes": {
+		{result: `{"groups":[{"name":"gw2/a","served":{"gateway":"gw2","home":"gw1/a"}}]}`, mark: OK, text: "gw2 serves the volumes of gw1/a"},
+		{result: `{"groups":[{"served":{}}],"notes":["gw1/b is left out"]}`, mark: Warning, text: "gw1/b is left out"},
+	},
+	"finishMove": {
+		{result: `{"groups":[{}],"revoked":true,"leftovers":[{"volume":"a","path":"/a.img"}]}`, mark: OK, text: "volume a: /a.img"},
+		{result: `{"groups":[{}],"remains":"it still has b"}`, mark: OK, text: "not revoked, because it still has b"},
+		{result: `{"groups":[{}],"notes":["gw1 keeps its copy"]}`, mark: Warning, text: "keeps its copy"},
+		{result: `{"revoked":true}`, mark: Unchanged},
+	},
 	"restoreMachine": {
 		{result: `{"domain":"web","compare_later":true}`, mark: OK, text: "still being compared with the point. It is not running"},
 		{result: `{"untracked":["vda"]}`, mark: Warning, text: "vda"},

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -47,6 +48,8 @@ func recovery() []describer {
 		call(calls.AbortMigration, func(_ calls.OfGroup, m api.Migration) Outcome { return migration(m) }),
 		call(calls.CloseMigration, func(_ calls.OfGroup, m api.Migration) Outcome { return migration(m) }),
 		job(calls.Cutover, migration),
+		job(calls.CutoverVolumes, volumesMoved),
+		job(calls.FinishMove, moveFinished),
 
 		job(calls.FailoverGroups, failedOver),
 		call(calls.RequestFailback, func(_ calls.With[api.FailbackRequest], r api.FailbackRun) Outcome { return failback(r) }),
@@ -117,12 +120,36 @@ func migration(m api.Migration) Outcome {
 	return say(Warning, "The cutover is not finished.").but(m.Error)
 }
 
+func volumesMoved(m api.Move) Outcome {
+	return failedOver(api.FailoverList{Items: m.Groups}).but(m.Notes...)
+}
+
+func moveFinished(m api.FinishedMove) Outcome {
+	out := say(OK, "The move is finished.")
+	switch {
+	case len(m.Groups) == 0:
+		out = say(Unchanged, "No volumes of gateway %s were waiting for the end of their move.", m.Gateway)
+	case m.Revoked:
+		out = out.and("Gateway %s is revoked.", m.Gateway)
+	default:
+		out = out.and("Gateway %s is not revoked, because %s.", m.Gateway, m.Remains)
+	}
+
+	if len(m.Leftovers) > 0 {
+		out = out.and("These disks and directories on %s are outdated. Delete them, or keep the disks as seeds:", m.Gateway)
+	}
+	for _, left := range m.Leftovers {
+		out.Text += fmt.Sprintf("\n– volume %s: %s, and directory %s", left.Volume, left.Path, left.Directory)
+	}
+	return out.but(m.Notes...)
+}
+
 func failedOver(list api.FailoverList) Outcome {
 	var sentences, problems []string
 	for _, f := range list.Items {
 		switch {
 		case f.Served != nil:
-			sentences = append(sentences, fmt.Sprintf("Gateway %s serves the volumes of %s.", f.Served.Gateway, f.Name))
+			sentences = append(sentences, fmt.Sprintf("Gateway %s serves the volumes of %s.", f.Served.Gateway, cmp.Or(f.Served.Home, f.Name)))
 			problems = append(problems, f.Served.Warnings...)
 		case f.State == "done":
 			sentences = append(sentences, fmt.Sprintf("The disks of %s are ready.", f.Name))

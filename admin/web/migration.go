@@ -25,7 +25,7 @@ func (s *Site) migrationsPage() *page {
 			list := slices.SortedStableFunc(slices.Values(listedGroups(v.status)), func(a, b api.Group) int {
 				return slices.Index(order, a.Migration) - slices.Index(order, b.Migration)
 			})
-			return []part{{"migrations", "migrationlist", list}}, nil
+			return []part{{"moves", "sitemoves", v.siteMoves()}, {"migrations", "migrationlist", list}}, nil
 		},
 	}
 }

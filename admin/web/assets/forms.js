@@ -4,7 +4,7 @@
 // the whole body, as JSON.
 //
 // data-job runs a long call as a job and shows its progress. data-cancel adds a button that cancels the job. Any other call that is
-// slow shows data-waiting, or a general text.
+// slow shows data-waiting, or a general text. data-lasting shows the result of a job above the page, where it outlasts its form.
 //
 // A field with data-as="point" takes the name of a snapshot or a time, which it also puts into the form's field "time". A hidden field
 // with data-point-time has the label of a recovery point, which is assembled from the journal first unless it is stored. A form with
@@ -469,6 +469,11 @@
       else location.replace(to); // going back must not submit the form again
       if (to.hash && samePage) location.reload(); // changing only the fragment does not reload the page
       return;
+    }
+    if (form.dataset.lasting !== undefined && form.isConnected) { // the next live update removes the form, but not its result
+      form.querySelector(".outcome")?.remove();
+      place = () => jobCard(title);
+      scrollTo({ top: 0, behavior: "instant" });
     }
     // A live update that has removed the form shows the effect of a short call.
     if (form.isConnected || form.dataset.job !== undefined || needsAttention(outcome)) tell(place(), outcome);
