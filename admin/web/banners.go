@@ -57,7 +57,11 @@ func systemBanners(st api.Status) banners {
 	}
 
 	if h.State == api.HealthOK && len(api.Notices(h, st.Alerts)) == 0 && len(st.Groups) > 0 {
-		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
+		switch g := st.Glances()[0]; {
+		case g.Standing != api.NeedsPerson:
+		case g.Recovery.OneComputer && g.Recovery.AtRisk() && st.Role == api.RoleProvider:
+			h = api.Health{State: api.HealthDegraded, Reason: st.OneComputerText(), Action: api.OneComputerAdvice}
+		default:
 			h = api.Health{State: api.HealthDegraded, Reason: "group " + g.Group.Title() + " needs attention: " + g.Why}
 		}
 	}

@@ -86,6 +86,10 @@ func groupRowOf(st api.Status, g api.Glance) groupRow {
 			// machine.
 			row.Word, row.Notes = stateLabel{"ok", "Protected"}, []string{"within its RPO of " + spanText(r.LagLimitSeconds)}
 		}
+
+		if row.Word.Mark == "ok" && g.Recovery.OneComputer {
+			row.Word = stateLabel{"idle", "One computer"}
+		}
 		return row
 	}
 

@@ -190,6 +190,8 @@ func safetyOf(g groupView, standby stateLabel) stateLabel {
 		return stateLabel{"warn", sentence(cmp.Or(g.Recovery.Reason, "its protection is not known"))}
 	case standby.Mark != "ok" && standby.Mark != "busy":
 		return stateLabel{"warn", "Protected by recovery points, but without a usable standby disk"}
+	case g.Recovery.OneComputer:
+		return stateLabel{"ok", "Protected by recovery points and a standby disk, but one computer has all copies"}
 	}
 
 	return stateLabel{"ok", "Protected by recovery points and a standby disk"}

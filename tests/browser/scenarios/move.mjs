@@ -29,9 +29,9 @@ await scenario(async () => {
     await sees(node, "#moves", "will serve volumes db, mail and web");
     await accessible(node, "before");
     await node.getByRole("link", { name: "gw1/web" }).click();
-    await sees(node, "#act", "move them here");
+    await sees(node, "#act", "moves volumes to this site");
     await accessible(node, "group");
-    await node.getByRole("link", { name: "move them here" }).click();
+    await node.locator("#site-moves").click();
   });
 
   await step("a volume with a host stays where it is", node, async () => {
@@ -76,6 +76,8 @@ await scenario(async () => {
   await step("finishing lists the old disks, and leads to another site", node, async () => {
     await node.goto("/");
     await sees(node, "#health", "Gateway gw1 was moved to this site");
+    await sees(node, "main", "One computer");
+    if (await node.getByText("Protected", { exact: true }).count()) throw new Error("volumes without another copy are called protected");
     await accessible(node, "overview");
     await node.getByRole("link", { name: "Keep the volumes here" }).click();
     await submit("Finish the move from gw1", "Finish the move");
@@ -91,7 +93,8 @@ await scenario(async () => {
     for (const volume in patterns) await must(facts.standby, volume, "write");
 
     await node.goto("/");
-    await sees(node, "#health", "one computer has all copies");
+    await sees(node, "#health", "One computer has all copies of groups gw2/db");
+    await sees(node, "#health pre", "weir setup standby");
     if (/fail ?back/i.test(await node.locator("main").innerText())) throw new Error("the overview still offers a failback");
     await accessible(node, "overview-finished");
   });
