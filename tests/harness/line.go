@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,11 +38,10 @@ var BadLine = LineShape{
 	Outage: 2 * time.Second, Period: 17 * time.Second,
 }
 
-// Line is a wide-area line from the hub of a Network to one of its machines. This process carries
-// the packets between two TUN devices, so the kernel needs no netem. Both ends use cubic, as Debian
-// does, because a computer whose default is BBR would hide the cost of loss.
+// Line is a wide-area line between two network namespaces. This process carries the packets between
+// two TUN devices, so the kernel needs no netem.
 type Line struct {
-	Out, Back LineCounts // from the hub, and to it
+	Out, Back LineCounts // from the near end, and to it
 
 	shape   atomic.Pointer[LineShape]
 	devices []*os.File
@@ -61,7 +61,8 @@ type packet struct {
 }
 
 // NewLine connects the hub, in which this process must run, with the named machine. seed selects the
-// lost packets. The caller must close the Line.
+// lost packets. Both ends use cubic, as Debian does, because a computer whose default is BBR would
+// hide the cost of loss. The caller must close the Line.
 func (n *Network) NewLine(ctx context.Context, far string, shape LineShape, seed uint64) (*Line, error) {
 	l := new(Line)
 	l.Set(shape)
@@ -90,9 +91,30 @@ func (n *Network) NewLine(ctx context.Context, far string, shape LineShape, seed
 		}
 	}
 
+	l.start(seed)
+	return l, nil
+}
+
+// NewLineBetween connects the network namespaces of two processes. Each gets the named device, which
+// the caller must configure. The caller must close the Line.
+func NewLineBetween(nearPID, farPID, device string, shape LineShape, seed uint64) (*Line, error) {
+	l := new(Line)
+	l.Set(shape)
+	for _, pid := range []string{nearPID, farPID} {
+		end, err := openTUNAt("/proc/"+pid+"/ns/net", device)
+		if err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+		l.devices = append(l.devices, end)
+	}
+
+	l.start(seed)
+	return l, nil
+}
+
+func (l *Line) start(seed uint64) {
 	l.carry(l.devices[0], l.devices[1], &l.Out, rand.NewPCG(seed, 0))
 	l.carry(l.devices[1], l.devices[0], &l.Back, rand.NewPCG(seed, 1))
-	return l, nil
 }
 
 // Set changes the line for the packets that enter it from now on.
@@ -106,6 +128,34 @@ func (l *Line) Close() error {
 	}
 	l.running.Wait()
 	return errors.Join(errs...)
+}
+
+// openTUNAt creates a device in the network namespace with the given path.
+func openTUNAt(path, name string) (*os.File, error) {
+	own, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, err
+	}
+	defer own.Close()
+
+	other, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer other.Close()
+
+	// The thread must live on, because its end would kill the processes that it has started.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := unix.Setns(int(other.Fd()), unix.CLONE_NEWNET); err != nil {
+		return nil, fmt.Errorf("enter %s: %w", path, err)
+	}
+
+	device, err := openTUN(name)
+	if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
+		panic(fmt.Sprintf("leave %s: %v", path, err)) // any goroutine could run there
+	}
+	return device, err
 }
 
 func openTUN(name string) (*os.File, error) {

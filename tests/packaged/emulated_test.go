@@ -75,11 +75,11 @@ func (l *lab) bootKVMHost(name, peer, linkDir string) *host {
 
 // bootAttachingHost starts an emulated computer with the package, udev and multipathd, and does not
 // wait for it. QEMU has a network namespace of its own, in which the computer's network card is the
-// interface tap0.
+// interface tap0. The raw images in disks appear when the computer loads virtio_blk.
 //
 // While the computer is busy, its clock counts instructions. The timeouts of its programs therefore
 // do not depend on the load here.
-func (l *lab) bootAttachingHost(name string) *host {
+func (l *lab) bootAttachingHost(name string, disks ...string) *host {
 	dir := l.t.TempDir()
 	check(l.t, l.inCopy(name, dir, "serialshell.sh", "attachinghost.sh", "image.sh").Run())
 	cmd := exec.CommandContext(l.ctx, "qemu-system-x86_64", "-accel", "tcg", "-icount", "shift=1", "-nodefaults", "-display", "none", "-no-reboot",
@@ -87,6 +87,10 @@ func (l *lab) bootAttachingHost(name string) *host {
 		"-drive", "if=none,id=root,format=raw,cache=unsafe,file="+dir+"/disk", "-device", "nvme,drive=root,serial=root",
 		"-netdev", "tap,id=link,ifname=tap0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=link,romfile=",
 		"-kernel", l.base+"/vmlinuz", "-append", kernelArguments+" net.ifnames=0")
+	for _, disk := range disks {
+		cmd.Args = append(cmd.Args, "-drive", "if=virtio,format=raw,file="+disk)
+	}
+
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	return l.startEmulator(name, dir, cmd)
 }

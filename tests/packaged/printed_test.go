@@ -47,6 +47,19 @@ func (h *host) paste(p printed, headings ...string) {
 	h.runPrinted(h.commandsOf(p, headings...))
 }
 
+// follow runs the first printed command that starts with the given words, and returns its output.
+func (h *host) follow(output, words string) string {
+	h.t.Helper()
+	for line := range strings.Lines(output) {
+		if command := strings.TrimSpace(line); strings.HasPrefix(command, words) {
+			return h.run(command)
+		}
+	}
+
+	h.t.Fatalf("no printed command starts with %q:\n%s", words, output)
+	return ""
+}
+
 // attachAsPrinted runs the blocks of one recipe that attach and mount its volumes.
 func (h *host) attachAsPrinted(recipe printed) {
 	h.t.Helper()
