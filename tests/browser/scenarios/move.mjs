@@ -93,7 +93,8 @@ await scenario(async () => {
     for (const volume in patterns) await must(facts.standby, volume, "write");
 
     await node.goto("/");
-    await sees(node, "#health", "One computer has all copies of groups gw2/db");
+    await sees(node, "#health", "One computer has all copies of groups gw2/");
+    await node.locator("#health").getByText("What to do").click();
     await sees(node, "#health pre", "weir setup standby");
     if (/fail ?back/i.test(await node.locator("main").innerText())) throw new Error("the overview still offers a failback");
     await accessible(node, "overview-finished");
