@@ -176,6 +176,10 @@ func (f *Forecast) addFirstCopy(ctx context.Context, disks []importer.Source, li
 		return err
 	}
 
+	if f.ReadSeconds, err = found.cells.secondsToRead(limit); err != nil {
+		return err
+	}
+
 	var efforts []codec.Effort
 	for _, link := range links {
 		if effort := replicate.FirstSyncEffort(link.payloadRate()); !slices.Contains(efforts, effort) {
@@ -190,7 +194,6 @@ func (f *Forecast) addFirstCopy(ctx context.Context, disks []importer.Source, li
 
 	f.Data = found.total(func(c cellSample) int64 { return c.data })
 	f.Rough = found.rough()
-	f.ReadSeconds = measured.secondsToRead(found.cells.count * cellBytes)
 	f.Space = spaceFor(found)
 
 	// Reading, packaging and sending overlap, so the slowest of them decides.
@@ -199,7 +202,7 @@ func (f *Forecast) addFirstCopy(ctx context.Context, disks []importer.Source, li
 		wire, packaging := measured.extrapolate(replicate.FirstSyncEffort(link.payloadRate()), price)
 		plan := LinkPlan{Wire: wire, Seconds: float64(wire) / link.payloadRate(), Bottleneck: ByLink}
 		plan.limitBy(ByProcessors, packaging)
-		plan.limitBy(ByDisks, measured.secondsToRead(f.Data))
+		plan.limitBy(ByDisks, f.ReadSeconds) // the empty parts of a device must be read too
 		f.Links = append(f.Links, plan)
 	}
 

@@ -62,7 +62,7 @@ func rows(cell []byte, number int64) {
 
 func forecastOf(t *testing.T, disk importer.Source, cells int64) Forecast {
 	t.Helper()
-	limit := limits{mapping: time.Hour, survey: time.Hour, encoding: time.Hour, cells: cells, windows: 4}
+	limit := limits{mapping: time.Hour, survey: time.Hour, reading: time.Hour, encoding: time.Hour, cells: cells, windows: 4}
 	var f Forecast
 	if err := f.addFirstCopy(t.Context(), []importer.Source{disk}, []Link{100e6}, limit); err != nil {
 		t.Fatal(err)
@@ -89,8 +89,22 @@ func TestTerabyte(t *testing.T) {
 	f := forecastOf(t, disk, cells)
 	expectNear(t, "data", f.Data, size/4)
 	expectNear(t, "on the link", f.Links[0].Wire, size/4)
-	if read := disk.read.Load(); read > cells*cellBytes+4*windowBytes || f.Rough {
+	if read := disk.read.Load(); read > cells*cellBytes+4*(windowBytes+sequenceBytes) || f.Rough {
 		t.Errorf("%d bytes were read; rough: %v", read, f.Rough)
+	}
+}
+
+// A device does not say where its data is, so a first copy reads all of it.
+func TestNearlyEmptyDevice(t *testing.T) {
+	disk := &computedDisk{size: 1 << 40, fill: func(cell []byte, number int64) {
+		if number%64 == 0 {
+			noise(cell[:4096], number)
+		}
+	}}
+
+	f := forecastOf(t, disk, 1024)
+	if f.ReadSeconds == 0 || f.Links[0].Seconds < f.ReadSeconds {
+		t.Errorf("the first copy takes %v s, but reading the disk takes %v s", f.Links[0].Seconds, f.ReadSeconds)
 	}
 }
 
@@ -134,7 +148,7 @@ func TestNoTimeLeft(t *testing.T) {
 	}
 
 	expectNear(t, "on the link", f.Links[0].Wire, disk.size)
-	if read := disk.read.Load(); read > surveyReaders*cellBytes+windowBytes || !f.Rough {
+	if read := disk.read.Load(); read > surveyReaders*cellBytes+sequenceBytes+windowBytes || !f.Rough {
 		t.Errorf("%d bytes were read; rough: %v", read, f.Rough)
 	}
 }
@@ -160,7 +174,7 @@ func imageWith(t *testing.T, n int) string {
 
 func TestEmptyImage(t *testing.T) {
 	f, err := Disks(t.Context(), []string{imageWith(t, 0)}, []string{"1mbit"}, quickly)
-	if err != nil || f.Data != 0 || f.Links[0].Seconds != 0 || f.Rough || f.Writes != nil {
+	if err != nil || f.Data != 0 || f.Links[0].Wire != 0 || f.Links[0].Seconds != f.ReadSeconds || f.Rough || f.Writes != nil {
 		t.Errorf("%+v, %v", f, err)
 	}
 }

@@ -24,20 +24,22 @@ import (
 const (
 	cellBytes     = pack.SlotBytes // the unit in which a node compresses, and in which an import leaves holes
 	mapQueryBytes = 1 << 30        // length of the range in one Extents call
+	sequenceBytes = 16 << 20       // so long that a seek adds little to its time
 	surveyReaders = 4
 )
 
 // limits bound the work of each phase.
 type limits struct {
-	mapping, survey, encoding time.Duration
-	cells                     int64
-	windows                   int
+	mapping, survey, reading, encoding time.Duration
+	cells                              int64
+	windows                            int
 }
 
 // With these limits, the phases take less than a minute together.
 var defaultLimits = limits{
 	mapping:  6 * time.Second,
 	survey:   22 * time.Second,
+	reading:  3 * time.Second,
 	encoding: 15 * time.Second,
 	cells:    4 << 30 / cellBytes,
 	windows:  32,
@@ -112,8 +114,21 @@ func allocatedCells(disk importer.Source, deadline time.Time) (cells ranges.Set,
 }
 
 func (m cellMap) placeOf(cell int64) place {
-	run := m.runs[sort.Search(len(m.runs), func(i int) bool { return m.runs[i].first > cell })-1]
+	run := m.runs[m.runAfter(cell)-1]
 	return place{run.disk, run.off + (cell-run.first)*cellBytes}
+}
+
+// runAfter returns the index of the first run that begins after a cell, or len(m.runs).
+func (m cellMap) runAfter(cell int64) int {
+	return sort.Search(len(m.runs), func(i int) bool { return m.runs[i].first > cell })
+}
+
+// endOfRun returns the number that follows the last cell in the run of a cell.
+func (m cellMap) endOfRun(cell int64) int64 {
+	if i := m.runAfter(cell); i < len(m.runs) {
+		return m.runs[i].first
+	}
+	return m.count
 }
 
 // goldenStep returns a step that visits each of n cells once, modulo n. It is near the golden
@@ -125,6 +140,32 @@ func goldenStep(n int64) int64 {
 		step++
 	}
 	return step
+}
+
+// secondsToRead estimates the time to read all cells in sequence, from evenly spread runs. They
+// include empty space, which a thin device reads faster than data. Nothing else may use the disks or
+// the processors meanwhile.
+func (m cellMap) secondsToRead(limit limits) (float64, error) {
+	buf := make([]byte, sequenceBytes)
+	clear(buf) // the first use of the memory is not the disk's time
+
+	var read int64
+	step, began := goldenStep(m.count), time.Now()
+	for n := range min(m.count, int64(limit.windows)) {
+		cell := n * step % m.count
+		length := min(sequenceBytes, (m.endOfRun(cell)-cell)*cellBytes) // without the holes of a file
+		content, err := m.placeOf(cell).read(buf[:length])
+		if err != nil {
+			return 0, err
+		}
+
+		read += int64(len(content))
+		if time.Since(began) > limit.reading {
+			break
+		}
+	}
+
+	return time.Since(began).Seconds() * float64(m.count*cellBytes) / float64(max(read, 1)), nil
 }
 
 // cellSample describes a cell that has data. The sizes are in bytes.

@@ -66,10 +66,8 @@ type packaging struct {
 
 // calibration is the result of packaging the windows.
 type calibration struct {
-	mu          sync.Mutex // guards the following while windows are packaged, and lets one be read at a time
-	efforts     map[codec.Effort]packaging
-	readBytes   int64
-	readSeconds float64
+	mu      sync.Mutex // guards efforts while windows are packaged
+	efforts map[codec.Effort]packaging
 }
 
 // calibrate packages windows with each effort, until it reaches a limit.
@@ -81,7 +79,11 @@ func (s *survey) calibrate(ctx context.Context, efforts []codec.Effort, limit li
 	encoders.SetLimit(min(runtime.GOMAXPROCS(0), encodersMax))
 	for i, w := range s.chooseWindows(limit.windows) {
 		encoders.Go(func() error {
-			content, err := c.read(w, func() bool { return i > 0 && time.Now().After(deadline) })
+			if i > 0 && time.Now().After(deadline) {
+				return nil
+			}
+
+			content, err := w.read(make([]byte, windowBytes))
 			if err != nil || leaf.IsZero(content) { // a disk in use may have changed since the survey
 				return err
 			}
@@ -90,22 +92,6 @@ func (s *survey) calibrate(ctx context.Context, efforts []codec.Effort, limit li
 	}
 
 	return c, encoders.Wait()
-}
-
-// read returns the content of a window, or nothing if it is too late by the time of its turn.
-func (c *calibration) read(w window, tooLate func() bool) ([]byte, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if tooLate() {
-		return nil, nil
-	}
-
-	buf := make([]byte, windowBytes)
-	began := time.Now()
-	content, err := w.read(buf)
-	c.readSeconds += time.Since(began).Seconds()
-	c.readBytes += int64(len(content))
-	return content, err
 }
 
 // add packages a window with each effort.
@@ -139,11 +125,6 @@ func (c *calibration) extrapolate(effort codec.Effort, price int64) (wire int64,
 	}
 	scale := float64(price) / sums.weight
 	return int64(sums.wire * scale), sums.seconds * scale / float64(runtime.GOMAXPROCS(0))
-}
-
-// secondsToRead returns the time to read n bytes in sequence.
-func (c *calibration) secondsToRead(n int64) float64 {
-	return float64(n) * c.readSeconds / float64(max(c.readBytes, 1))
 }
 
 // packagedSize returns the bytes of the packs for content, as the piece of a first sync.
