@@ -46,6 +46,8 @@ type serving struct {
 	disks  []*rpc.MachineDisk // none if the gateway copies the group
 	result api.Served
 
+	capacity map[string]int // by gateway, as in serveorder.Reply
+
 	cutoverClone string // the clone of an instant cutover that still has the disks open
 }
 
@@ -56,14 +58,14 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 	errs := make([]error, len(b))
 	var silent sync.Map
 	daemon.InParallel(len(b), func(i int) {
-		all[i] = &serving{failover: b[i], coordinator: s, request: in, silent: &silent}
+		all[i] = &serving{failover: b[i], coordinator: s, request: in, silent: &silent, capacity: map[string]int{}}
 		errs[i] = all[i].check(ctx)
 		all[i].warnOfPartial()
 		all[i].warnOfWrites()
 		all[i].reserveMoved() // also if no gateway qualifies yet, so that a later attempt notices any writes
 	})
 
-	if err := cmp.Or(cmp.Or(errs...), checkNames(all)); err != nil {
+	if err := cmp.Or(cmp.Or(errs...), checkNames(all), checkCapacity(all)); err != nil {
 		return nil, err
 	}
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failover/serveorder"
@@ -257,6 +258,7 @@ func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder
 		return offer, err
 	}
 
+	v.capacity[gateway] = reply.Capacity
 	for _, volume := range v.group.GetVolumes() {
 		if !v.coordinator.rules.AttachableAt(v.id.UUID, volumeID(volume).UUID, reply.Addresses) {
 			return offer, api.Advise(fmt.Errorf("the access rules of volume %s admit none of its protocols", volume.GetName()),
@@ -347,6 +349,27 @@ func checkNames(all []*serving) error {
 					"volume names must be unique on a gateway, so serve one group elsewhere with --gateway"))
 			}
 			groups[key] = v.result.Home
+		}
+	}
+
+	return nil
+}
+
+// checkCapacity refuses groups that a gateway could take one by one, but not together. Some of them
+// would otherwise be closed at both sites.
+func checkCapacity(all []*serving) error {
+	taken := map[string]int{}
+	for _, v := range all {
+		gateway := v.result.Gateway
+		capacity := v.capacity[gateway]
+		if capacity == 0 {
+			continue
+		}
+
+		taken[gateway]++
+		if taken[gateway] > capacity {
+			return v.refusedBy(gateway, api.Advise(fmt.Errorf("it can take only %s", english.Plural(capacity, "more group", "")),
+				"free space in its data directory, delete groups that it does not need, or select fewer groups"))
 		}
 	}
 

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -129,6 +130,45 @@ func TestMoveOfUnreadyVolumes(t *testing.T) {
 
 	s.weir(s.p1, "migrate cutover gw1")
 	s.holds(s.uri(s.gw2, "plain"), 5)
+}
+
+// The destination has space for either group, but not for both.
+//
+//weir:extra
+func TestMoveToAShortDisk(t *testing.T) {
+	testenv.NeedRoot(t, "mount a file system")
+	s := newMovingSites(t)
+	data := s.path("gw2")
+	s.must(s.gw2.Stop())
+	s.must(os.Rename(data, s.path("saved")))
+	s.must(os.Mkdir(data, 0o700))
+	s.must(syscall.Mount("tmpfs", data, "tmpfs", 0, "size=1g"))
+	t.Cleanup(func() { s.must(syscall.Unmount(data, syscall.MNT_DETACH)) })
+
+	s.run("cp", "-aT", s.path("saved"), data)
+	s.gw2 = s.start(s.gw2.Spec)
+	s.awaitSuccess(s.p1, "failover gw1 --serve --dry-run")
+
+	leaveFree := func(bytes uint64) {
+		var fs syscall.Statfs_t
+		s.must(syscall.Statfs(data, &fs))
+		used := (fs.Blocks - fs.Bfree) * uint64(fs.Bsize)
+		s.must(syscall.Mount("tmpfs", data, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+bytes)))
+	}
+
+	leaveFree(12 << 20)
+	s.refused(s.p1, "migrate cutover gw1", "only 1 more group")
+	s.refused(s.p1, "failover gw1 --serve --force", "only 1 more group")
+	s.write(s.gw1, "ds", 2)
+	s.write(s.gw1, "web", 2)
+
+	leaveFree(1 << 20)
+	s.refused(s.gw2, "group create another", "is full")
+	s.lacks(s.weir(s.gw2, "group list"), "another")
+
+	leaveFree(1 << 30)
+	s.weir(s.p1, "migrate cutover gw1")
+	s.expectMoved()
 }
 
 // The old gateway has another group, and is off while the move is finished.

@@ -49,6 +49,7 @@ type Reply struct {
 	Addresses api.Addresses `json:"addresses,omitzero"`
 	NoDisks   string        `json:"no_disks,omitempty"`  // why the gateway cannot use the disks
 	Available int64         `json:"available,omitempty"` // bytes for a copy in its data directory
+	Capacity  int           `json:"capacity,omitempty"`  // the groups that it could still take; 0 if it has this one
 
 	// For Take and Follow:
 	Progress *api.Progress `json:"progress,omitempty"` // set once the gateway has begun to take the group

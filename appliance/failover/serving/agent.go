@@ -224,6 +224,9 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 	}
 
 	reply = serveorder.Reply{Addresses: at, Available: reserve.Measure(a.Proc.Config.Data).Available()}
+	if home == nil {
+		reply.Capacity = min(config.GroupsMax-len(a.Groups.All()), a.Proc.SpaceForGroups())
+	}
 	if _, err := a.pathsOf(in); err != nil {
 		reply.NoDisks = err.Error()
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
@@ -27,13 +28,21 @@ func (p *Process) PackReserve() int64 {
 // groupStartBytes covers the first files of a group's write log.
 const groupStartBytes = 8 << 20
 
-// CheckSpaceForGroup returns an error if the gateway could not open another group. It must pass
-// before a group is taken from its gateway.
-func (p *Process) CheckSpaceForGroup() error {
+// SpaceForGroups returns how many further groups the gateway's disk has space for.
+func (p *Process) SpaceForGroups() int {
 	space := reserve.Measure(p.Config.Data)
-	if space.Size == 0 || space.Free >= groupStartBytes {
+	if space.Size == 0 { // unknown
+		return config.GroupsMax
+	}
+	return int(space.Free / groupStartBytes)
+}
+
+// CheckSpaceForGroup returns an error if the gateway could not open another group. It must pass
+// before a group is created, or taken from its gateway.
+func (p *Process) CheckSpaceForGroup() error {
+	if p.SpaceForGroups() > 0 {
 		return nil
 	}
-	return api.Advise(fmt.Errorf("%w: the disk of gateway %s is full, so it cannot take a group", api.ErrConflict, p.DisplayName()),
-		"free at least %d MiB on the file system of %s", groupStartBytes>>20, space.Path)
+	return api.Advise(fmt.Errorf("%w: the disk of gateway %s is full, so it cannot take another group", api.ErrConflict, p.DisplayName()),
+		"free at least %d MiB on the file system of %s", groupStartBytes>>20, p.Config.Data)
 }

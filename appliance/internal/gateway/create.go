@@ -81,6 +81,9 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 	if err := settings.CheckWeight(cmp.Or(in.Weight, api.WeightDefault)); err != nil {
 		return api.Group{}, err
 	}
+	if err := gw.proc.CheckSpaceForGroup(); err != nil {
+		return api.Group{}, err
+	}
 	if !gw.enter() {
 		return api.Group{}, apierr.ErrStopping
 	}
