@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -30,14 +32,25 @@ func (m *timesModel) step(owed bool) {
 	m.write(m.c.gateway, 1+m.rng.IntN(3))
 	if owed {
 		m.weir(m.c.gateway, "wait", "v")
+		m.awaitTimeOfNewestPoint()
 	}
 
-	// The pauses keep the instant apart from the writes, by more than the error of a point's time.
+	// The pauses keep the instant apart from the writes, by more than a point may appear too early.
 	time.Sleep(150 * time.Millisecond)
 	m.owed[len(m.seconds)] = owed
 	m.seconds = append(m.seconds, journalSecond{time.Now(), bytes.Clone(m.content)})
 	testenv.Progress(m.t, "second %d is written", len(m.seconds)-1)
 	time.Sleep(150 * time.Millisecond)
+}
+
+// awaitTimeOfNewestPoint returns when that time has passed, unless it is from a clock that is ahead.
+// After a commit was delayed, the next points may appear later by up to the clock tolerance.
+func (m *timesModel) awaitTimeOfNewestPoint() {
+	newest, _, err := m.c.gateway.Client.SnapshotsBefore(m.ctx, api.DefaultGroup, 0, 1)
+	m.must(err)
+	if ahead := time.Until(newest[0].Time); ahead <= rpc.ClockTolerance {
+		time.Sleep(ahead)
+	}
 }
 
 func (m *timesModel) setClock(name string, off time.Duration) {
