@@ -117,7 +117,8 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 	}
 
 	if r.Method != http.MethodDelete {
-		if req.after = d.routes.state(r, req); req.after != nil {
+		req.after = d.routes.state(r, req)
+		if req.after != nil {
 			w.Header().Set("ETag", etag(req.after))
 		}
 	}

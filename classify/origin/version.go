@@ -39,7 +39,9 @@ func (f *FileAt) Version() (v Version, unhashed ranges.Set, err error) {
 
 	switch {
 	case v.Type == fs.Dir:
-		v.content, v.Size, err = f.hashEntries()
+		hash, count, err := f.hashEntries()
+		v.content = hash
+		v.Size = count
 		return v, nil, err
 
 	case v.Type == fs.Symlink:
