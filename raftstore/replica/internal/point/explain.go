@@ -17,7 +17,7 @@ const (
 
 // Explain lists at most limit runs of blocks that the point changed in [off, off+n) of the volume.
 // An n of 0 means up to the end. A block that was rewritten with the same content does not count as
-// changed. Only the first 64 GiB of changes are examined.
+// changed. At most the first 64 GiB of changes are examined, and less if blocks must be read.
 func (p *Reader) Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (store.Explanation, error) {
 	to, err := p.view(v)
 	if err != nil {
