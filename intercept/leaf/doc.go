@@ -4,8 +4,10 @@
 //
 // The state hash of a volume is the sum, modulo 2^128, of one term for each block that is not all
 // zeroes. It therefore does not depend on the order of changes, changing a block costs two terms,
-// and an empty volume of any size has the state hash 0. Neither hash is cryptographic: they detect
-// corruption and divergence, not deliberate tampering.
+// and an empty volume of any size has the state hash 0. Leaves are computed with a secret Key, so
+// that hosts and guests cannot construct blocks that look equal. Volumes of earlier releases have
+// XXH3 until they are converted, and a Scheme says which function each block has. See
+// docs/dev/decisions/keyed-leaves.md.
 //
 // # A hole in a file has no meaning
 //

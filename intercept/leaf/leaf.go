@@ -20,25 +20,8 @@ var ZeroPage [BlockSize]byte
 // Leaf is the hash of one block. Leaf 0 stands for a block that is all zero, of any length.
 type Leaf uint64
 
-// Of returns the leaf of block b, which is at most BlockSize bytes long. A short block is hashed as
-// if padded with zeroes, so that growing a volume does not change its leaves. A block that is not
-// all zeroes never has leaf 0.
-func Of(b []byte) Leaf {
-	if IsZero(b) {
-		return 0
-	}
-
-	if len(b) < BlockSize {
-		var whole [BlockSize]byte
-		copy(whole[:], b)
-		b = whole[:]
-	}
-
-	if h := xxh3.Hash(b); h != 0 {
-		return Leaf(h)
-	}
-	return 1
-}
+// Of is Key{}.Of. TRANSITION: it is deleted once every caller passes its scheme.
+func Of(b []byte) Leaf { return Key{}.Of(b) }
 
 // IsZero reports whether b, of any length, holds only zeroes.
 func IsZero(b []byte) bool {
