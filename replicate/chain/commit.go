@@ -33,6 +33,7 @@ type VolumeState struct {
 	Size      int64 // bytes
 	BlockSize int   // bytes
 	State     leaf.State
+	Scheme    leaf.Scheme       // of State, and of the leaves in the packs; all volumes with a key have the same one
 	Counts    codec.ClassCounts // statistics of the epoch's changes to the volume
 	Partial   bool              // the first sync is incomplete and missing data reads as zeroes; no disk may expose this state
 }
@@ -84,6 +85,25 @@ func (c *Commit) PackBytes() int64 {
 		n += int64(p.Size)
 	}
 	return n
+}
+
+// Key returns the leaf key of the volumes, which is zero if none of them has keyed leaves.
+func (c *Commit) Key() leaf.Key {
+	for i := range c.Volumes {
+		if key := c.Volumes[i].Scheme.Key; !key.IsZero() {
+			return key
+		}
+	}
+	return leaf.Key{}
+}
+
+// Schemes returns the leaf scheme of each volume.
+func (c *Commit) Schemes() map[ident.VolumeID]leaf.Scheme {
+	schemes := make(map[ident.VolumeID]leaf.Scheme, len(c.Volumes))
+	for i := range c.Volumes {
+		schemes[c.Volumes[i].Volume] = c.Volumes[i].Scheme
+	}
+	return schemes
 }
 
 // partial reports whether any volume is Partial.

@@ -10,11 +10,11 @@ import (
 )
 
 // A commit lists every volume of its group, and its digest covers them all. When the previous
-// commit is available, a commit is sent and stored as a delta, which omits the volume entries that
+// commit is available, a commit is sent and stored as a delta, which omits the key and the volumes that
 // are identical in both. docs/dev/formats/meta.md specifies both encodings.
 const (
 	deltaFlag = 0x80 // in the version byte
-	deltaFrom = 512  // bytes; a shorter commit is never encoded as a delta
+	deltaFrom = 512  // bytes; a shorter commit is encoded as a delta only to omit its key
 )
 
 // IsDelta reports whether b is a delta rather than the canonical encoding of a commit.
@@ -23,7 +23,7 @@ func IsDelta[T string | []byte](b T) bool { return len(b) > 0 && b[0]&deltaFlag 
 // Delta encodes whole as a delta against before; both are encoded commits. It returns whole if the
 // delta would not be smaller.
 func Delta(whole, before []byte) []byte {
-	if len(whole) < deltaFrom {
+	if len(whole) < deltaFrom && !bytes.HasPrefix(whole, []byte{commitVersionKeyed}) {
 		return whole
 	}
 
@@ -32,9 +32,9 @@ func Delta(whole, before []byte) []byte {
 		return whole
 	}
 
-	for i := range min(len(now.volumes), len(then.volumes)) {
-		if bytes.Equal(now.volumes[i], then.volumes[i]) {
-			now.volumes[i] = nil
+	for i := range min(len(now.entries), len(then.entries)) {
+		if bytes.Equal(now.entries[i], then.entries[i]) {
+			now.entries[i] = nil
 			now.missing++
 		}
 	}
@@ -71,10 +71,10 @@ func Expand(delta []byte, before iter.Seq[[]byte]) ([]byte, error) {
 	return t.encode(), nil
 }
 
-// table is an encoded commit, split into its header and volume entries.
+// table is an encoded commit, split into its header and its entries.
 type table struct {
 	header  []byte   // up to and including the number of volumes
-	volumes [][]byte // nil: left out
+	entries [][]byte // nil: left out
 	missing int
 }
 
@@ -86,19 +86,23 @@ func (t *table) add(b []byte) error {
 	d.header(version, &Commit{})
 
 	count := int(d.below(MaxVolumes + 1))
+	if version == commitVersionKeyed {
+		count++
+	}
+
 	if t.header == nil {
-		t.header, t.volumes, t.missing = b[:len(b)-len(d.b)], make([][]byte, count), count
+		t.header, t.entries, t.missing = b[:len(b)-len(d.b)], make([][]byte, count), count
 	}
 
 	for i := 0; len(d.b) > 0 && d.err == nil; i++ {
 		if IsDelta(b) {
-			i += int(d.below(MaxVolumes))
+			i += int(d.below(MaxVolumes + 1))
 		}
 		if i >= count {
-			return fmt.Errorf("%w: volume %d of %d", ErrBadCommit, i+1, count)
+			return fmt.Errorf("%w: entry %d of %d", ErrBadCommit, i+1, count)
 		}
-		if v := d.rawVolume(version); i < len(t.volumes) && t.volumes[i] == nil {
-			t.volumes[i] = v
+		if v := d.rawEntry(version, i); i < len(t.entries) && t.entries[i] == nil {
+			t.entries[i] = v
 			t.missing--
 		}
 	}
@@ -108,7 +112,7 @@ func (t *table) add(b []byte) error {
 
 func (t *table) encode() []byte {
 	size := len(t.header)
-	for _, v := range t.volumes {
+	for _, v := range t.entries {
 		size += len(v) + 1
 	}
 
@@ -118,7 +122,7 @@ func (t *table) encode() []byte {
 	}
 
 	next := 0
-	for i, v := range t.volumes {
+	for i, v := range t.entries {
 		if v != nil && t.missing > 0 {
 			b, next = binary.AppendUvarint(b, uint64(i-next)), i+1
 		}

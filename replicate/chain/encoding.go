@@ -13,9 +13,18 @@ import (
 
 // The first byte of an encoded commit. Version 2 has, after each volume, a byte that is 1 when the
 // volume is partial; a commit without such a volume has version 1, so that older nodes read it.
+// Version 3 is for a commit with keyed leaves. The key precedes the volumes, and the byte after each
+// volume has flags.
 const (
 	commitVersion        = 1
 	commitVersionPartial = 2
+	commitVersionKeyed   = 3
+)
+
+// The flags of a volume.
+const (
+	flagPartial  = 1 << iota
+	flagBoundary // not all leaves are keyed, and the boundary follows
 )
 
 // Encode returns the canonical encoding: a version byte, then the fields in the order of the
@@ -23,8 +32,10 @@ const (
 // are preceded by their length.
 func (c *Commit) Encode() []byte {
 	b := make([]byte, 0, 160+len(c.Packs)*37+len(c.Volumes)*128)
-	version := byte(commitVersion)
-	if c.partial() {
+	version, key := byte(commitVersion), c.Key()
+	if !key.IsZero() {
+		version = commitVersionKeyed
+	} else if c.partial() {
 		version = commitVersionPartial
 	}
 
@@ -43,17 +54,27 @@ func (c *Commit) Encode() []byte {
 	}
 
 	b = binary.AppendUvarint(b, uint64(len(c.Volumes)))
+	b = append(b, key.Bytes()...)
 	for _, v := range c.Volumes {
-		b = appendVolumeState(b, v)
-		switch {
-		case v.Partial:
-			b = append(b, 1)
-		case version == commitVersionPartial:
-			b = append(b, 0)
-		}
+		b = appendFlags(appendVolumeState(b, v), version, v)
 	}
 
 	return b
+}
+
+func appendFlags(b []byte, version byte, v VolumeState) []byte {
+	var flags byte
+	if v.Partial {
+		flags = flagPartial
+	}
+
+	switch {
+	case version == commitVersion:
+		return b
+	case version == commitVersionPartial || v.Scheme.Keyed():
+		return append(b, flags)
+	}
+	return binary.AppendUvarint(append(b, flags|flagBoundary), uint64(v.Scheme.Boundary))
 }
 
 func appendVolumeState(b []byte, v VolumeState) []byte {
@@ -97,9 +118,15 @@ func DecodeCommit(b []byte) (*Commit, error) {
 	d.header(version, c)
 
 	n := d.count(MaxVolumes, 16)
+	var key leaf.Key
+	if version == commitVersionKeyed {
+		key, _ = leaf.KeyOf(d.bytes(leaf.KeyBytes)) // it has the right size
+	}
+
 	for c.Volumes = slices.Grow(c.Volumes, n); n > 0 && d.err == nil; n-- {
 		v := d.volumeState()
-		v.Partial = version == commitVersionPartial && d.bytes(1)[0] != 0
+		partial, boundary := d.flags(version)
+		v.Partial, v.Scheme = partial, key.Below(boundary)
 		c.Volumes = append(c.Volumes, v)
 	}
 
@@ -197,8 +224,8 @@ func (d *commitReader) point() ident.Point {
 
 // header reads the fields between the version and the number of volumes.
 func (d *commitReader) header(version byte, c *Commit) {
-	if d.err == nil && version != commitVersion && version != commitVersionPartial {
-		d.err = fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionPartial)
+	if d.err == nil && (version < commitVersion || version > commitVersionKeyed) {
+		d.err = fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionKeyed)
 	}
 
 	copy(c.Group.UUID[:], d.bytes(16))
@@ -217,6 +244,29 @@ func (d *commitReader) header(version byte, c *Commit) {
 	}
 }
 
+// flags reads the fields that follow a volume.
+func (d *commitReader) flags(version byte) (partial bool, boundary int64) {
+	var flags byte
+	if version != commitVersion {
+		flags = d.bytes(1)[0]
+	}
+
+	boundary = leaf.AllBlocks
+	if version == commitVersionKeyed && flags&flagBoundary != 0 {
+		boundary = int64(d.below(leaf.AllBlocks))
+	}
+	return flags&flagPartial != 0, boundary
+}
+
+// rawEntry returns the bytes of the entry with the given index. The entries of a commit are its key,
+// if it has one, and its volumes.
+func (d *commitReader) rawEntry(version byte, i int) []byte {
+	if version == commitVersionKeyed && i == 0 {
+		return d.bytes(leaf.KeyBytes)
+	}
+	return d.rawVolume(version)
+}
+
 // rawVolume returns the bytes of the next volume.
 func (d *commitReader) rawVolume(version byte) []byte {
 	from := d.b
@@ -225,9 +275,7 @@ func (d *commitReader) rawVolume(version byte) []byte {
 	d.skipNumbers(2)
 	d.bytes(16)
 	d.skipNumbers(4 * len(VolumeState{}.Counts))
-	if version == commitVersionPartial {
-		d.bytes(1)
-	}
+	d.flags(version)
 	return from[:len(from)-len(d.b)]
 }
 

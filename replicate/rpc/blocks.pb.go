@@ -30,6 +30,7 @@ type SumBlocksRequest struct {
 	Blocks        []byte                 `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Span          uint32                 `protobuf:"varint,4,opt,name=span,proto3" json:"span,omitempty"` // listed blocks in each sum; 1 returns the leaves themselves
 	Mode          uint32                 `protobuf:"varint,5,opt,name=mode,proto3" json:"mode,omitempty"` // a blocksync.Mode
+	Scheme        *LeafScheme            `protobuf:"bytes,6,opt,name=scheme,proto3" json:"scheme,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,6 +100,13 @@ func (x *SumBlocksRequest) GetMode() uint32 {
 	return 0
 }
 
+func (x *SumBlocksRequest) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
+	}
+	return nil
+}
+
 type SumBlocksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sums          []byte                 `protobuf:"bytes,1,opt,name=sums,proto3" json:"sums,omitempty"`
@@ -149,6 +157,7 @@ type CompareBlocksRequest struct {
 	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Blocks        []byte                 `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Hashes        []byte                 `protobuf:"bytes,4,opt,name=hashes,proto3" json:"hashes,omitempty"` // empty: all blocks are assumed to be equal
+	Scheme        *LeafScheme            `protobuf:"bytes,5,opt,name=scheme,proto3" json:"scheme,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +216,13 @@ func (x *CompareBlocksRequest) GetBlocks() []byte {
 func (x *CompareBlocksRequest) GetHashes() []byte {
 	if x != nil {
 		return x.Hashes
+	}
+	return nil
+}
+
+func (x *CompareBlocksRequest) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
 	}
 	return nil
 }
@@ -531,20 +547,22 @@ var File_blocks_proto protoreflect.FileDescriptor
 
 const file_blocks_proto_rawDesc = "" +
 	"\n" +
-	"\fblocks.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x90\x01\n" +
+	"\fblocks.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\xbd\x01\n" +
 	"\x10SumBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x12\n" +
 	"\x04span\x18\x04 \x01(\rR\x04span\x12\x12\n" +
-	"\x04mode\x18\x05 \x01(\rR\x04mode\"$\n" +
+	"\x04mode\x18\x05 \x01(\rR\x04mode\x12+\n" +
+	"\x06scheme\x18\x06 \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\"$\n" +
 	"\x0eSumBlocksReply\x12\x12\n" +
-	"\x04sums\x18\x01 \x01(\fR\x04sums\"\x84\x01\n" +
+	"\x04sums\x18\x01 \x01(\fR\x04sums\"\xb1\x01\n" +
 	"\x14CompareBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x16\n" +
-	"\x06hashes\x18\x04 \x01(\fR\x06hashes\"*\n" +
+	"\x06hashes\x18\x04 \x01(\fR\x06hashes\x12+\n" +
+	"\x06scheme\x18\x05 \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\"*\n" +
 	"\x12CompareBlocksReply\x12\x14\n" +
 	"\x05spans\x18\x01 \x01(\fR\x05spans\"\x91\x01\n" +
 	"\x11ReadBlocksRequest\x12$\n" +
@@ -598,26 +616,29 @@ var file_blocks_proto_goTypes = []any{
 	(*ChangedBlocksRequest)(nil), // 6: weir.v1.ChangedBlocksRequest
 	(*ChangedBlocksReply)(nil),   // 7: weir.v1.ChangedBlocksReply
 	(*Point)(nil),                // 8: weir.v1.Point
+	(*LeafScheme)(nil),           // 9: weir.v1.LeafScheme
 }
 var file_blocks_proto_depIdxs = []int32{
-	8, // 0: weir.v1.SumBlocksRequest.point:type_name -> weir.v1.Point
-	8, // 1: weir.v1.CompareBlocksRequest.point:type_name -> weir.v1.Point
-	8, // 2: weir.v1.ReadBlocksRequest.point:type_name -> weir.v1.Point
-	8, // 3: weir.v1.ChangedBlocksRequest.point:type_name -> weir.v1.Point
-	8, // 4: weir.v1.ChangedBlocksRequest.since:type_name -> weir.v1.Point
-	0, // 5: weir.v1.Blocks.SumBlocks:input_type -> weir.v1.SumBlocksRequest
-	2, // 6: weir.v1.Blocks.CompareBlocks:input_type -> weir.v1.CompareBlocksRequest
-	4, // 7: weir.v1.Blocks.ReadBlocks:input_type -> weir.v1.ReadBlocksRequest
-	6, // 8: weir.v1.Blocks.ChangedBlocks:input_type -> weir.v1.ChangedBlocksRequest
-	1, // 9: weir.v1.Blocks.SumBlocks:output_type -> weir.v1.SumBlocksReply
-	3, // 10: weir.v1.Blocks.CompareBlocks:output_type -> weir.v1.CompareBlocksReply
-	5, // 11: weir.v1.Blocks.ReadBlocks:output_type -> weir.v1.ReadBlocksReply
-	7, // 12: weir.v1.Blocks.ChangedBlocks:output_type -> weir.v1.ChangedBlocksReply
-	9, // [9:13] is the sub-list for method output_type
-	5, // [5:9] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	8,  // 0: weir.v1.SumBlocksRequest.point:type_name -> weir.v1.Point
+	9,  // 1: weir.v1.SumBlocksRequest.scheme:type_name -> weir.v1.LeafScheme
+	8,  // 2: weir.v1.CompareBlocksRequest.point:type_name -> weir.v1.Point
+	9,  // 3: weir.v1.CompareBlocksRequest.scheme:type_name -> weir.v1.LeafScheme
+	8,  // 4: weir.v1.ReadBlocksRequest.point:type_name -> weir.v1.Point
+	8,  // 5: weir.v1.ChangedBlocksRequest.point:type_name -> weir.v1.Point
+	8,  // 6: weir.v1.ChangedBlocksRequest.since:type_name -> weir.v1.Point
+	0,  // 7: weir.v1.Blocks.SumBlocks:input_type -> weir.v1.SumBlocksRequest
+	2,  // 8: weir.v1.Blocks.CompareBlocks:input_type -> weir.v1.CompareBlocksRequest
+	4,  // 9: weir.v1.Blocks.ReadBlocks:input_type -> weir.v1.ReadBlocksRequest
+	6,  // 10: weir.v1.Blocks.ChangedBlocks:input_type -> weir.v1.ChangedBlocksRequest
+	1,  // 11: weir.v1.Blocks.SumBlocks:output_type -> weir.v1.SumBlocksReply
+	3,  // 12: weir.v1.Blocks.CompareBlocks:output_type -> weir.v1.CompareBlocksReply
+	5,  // 13: weir.v1.Blocks.ReadBlocks:output_type -> weir.v1.ReadBlocksReply
+	7,  // 14: weir.v1.Blocks.ChangedBlocks:output_type -> weir.v1.ChangedBlocksReply
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_blocks_proto_init() }

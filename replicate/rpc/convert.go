@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -43,6 +44,26 @@ func ToPoint(m *Point) (ident.Point, error) {
 
 	copy(p.Digest[:], m.GetDigest())
 	return p, nil
+}
+
+// FromScheme returns s as a message; the zero scheme is nil.
+func FromScheme(s leaf.Scheme) *LeafScheme {
+	if s.Key.IsZero() {
+		return nil
+	}
+	return &LeafScheme{Key: s.Key.Bytes(), Boundary: uint64(s.Boundary % leaf.AllBlocks)}
+}
+
+// ToScheme reads a leaf scheme; nil is the zero scheme.
+func ToScheme(m *LeafScheme) (leaf.Scheme, error) {
+	key, err := leaf.KeyOf(m.GetKey())
+	switch {
+	case err != nil:
+		return leaf.Scheme{}, fmt.Errorf("%w: %w", ErrBadRequest, err)
+	case m.GetBoundary() == 0:
+		return key.Scheme(), nil
+	}
+	return key.Below(int64(min(m.GetBoundary(), leaf.AllBlocks))), nil
 }
 
 // ToGroup reads the ID of a group.

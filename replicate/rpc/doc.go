@@ -8,4 +8,4 @@
 // make no progress (liveness.go), and looks for another leader if a node is silent (probe.go).
 package rpc
 
-//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative inventory.proto provider.proto points.proto clones.proto cluster.proto lending.proto signatures.proto rights.proto plans.proto witness.proto journal.proto queries.proto
+//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative inventory.proto provider.proto points.proto clones.proto cluster.proto lending.proto signatures.proto rights.proto plans.proto witness.proto journal.proto queries.proto blocks.proto

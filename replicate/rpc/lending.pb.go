@@ -32,6 +32,7 @@ type FindRequest struct {
 	Point         uint64                 `protobuf:"varint,4,opt,name=point,proto3" json:"point,omitempty"`        // if not 0: look only in the group's own point with this number
 	Steps         []uint64               `protobuf:"varint,5,rep,packed,name=steps,proto3" json:"steps,omitempty"` // with point or volume: the distance of each leaf's block from the previous one, or from block 0
 	Volume        []byte                 `protobuf:"bytes,6,opt,name=volume,proto3" json:"volume,omitempty"`       // the volume of the blocks; if it is set and point is not, the node also looks in seeds
+	Scheme        *LeafScheme            `protobuf:"bytes,7,opt,name=scheme,proto3" json:"scheme,omitempty"`       // of the leaves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,6 +105,13 @@ func (x *FindRequest) GetSteps() []uint64 {
 func (x *FindRequest) GetVolume() []byte {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *FindRequest) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
 	}
 	return nil
 }
@@ -552,14 +560,15 @@ var File_lending_proto protoreflect.FileDescriptor
 
 const file_lending_proto_rawDesc = "" +
 	"\n" +
-	"\rlending.proto\x12\aweir.v1\"\x93\x01\n" +
+	"\rlending.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\xc0\x01\n" +
 	"\vFindRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06leaves\x18\x03 \x01(\fR\x06leaves\x12\x14\n" +
 	"\x05point\x18\x04 \x01(\x04R\x05point\x12\x14\n" +
 	"\x05steps\x18\x05 \x03(\x04R\x05steps\x12\x16\n" +
-	"\x06volume\x18\x06 \x01(\fR\x06volume\"k\n" +
+	"\x06volume\x18\x06 \x01(\fR\x06volume\x12+\n" +
+	"\x06scheme\x18\a \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\"k\n" +
 	"\tFindReply\x12\x14\n" +
 	"\x05lends\x18\x01 \x01(\bR\x05lends\x12\x1c\n" +
 	"\tchallenge\x18\x02 \x01(\fR\tchallenge\x12\x12\n" +
@@ -618,22 +627,24 @@ var file_lending_proto_goTypes = []any{
 	(*FindInSeedsReply)(nil),   // 5: weir.v1.FindInSeedsReply
 	(*ReadSeedRequest)(nil),    // 6: weir.v1.ReadSeedRequest
 	(*ReadSeedReply)(nil),      // 7: weir.v1.ReadSeedReply
+	(*LeafScheme)(nil),         // 8: weir.v1.LeafScheme
 }
 var file_lending_proto_depIdxs = []int32{
-	0, // 0: weir.v1.FindInSeedsRequest.query:type_name -> weir.v1.FindRequest
-	0, // 1: weir.v1.Lending.Find:input_type -> weir.v1.FindRequest
-	2, // 2: weir.v1.Lending.PutBorrowed:input_type -> weir.v1.PutBorrowedRequest
-	4, // 3: weir.v1.Lending.FindInSeeds:input_type -> weir.v1.FindInSeedsRequest
-	6, // 4: weir.v1.Lending.ReadSeed:input_type -> weir.v1.ReadSeedRequest
-	1, // 5: weir.v1.Lending.Find:output_type -> weir.v1.FindReply
-	3, // 6: weir.v1.Lending.PutBorrowed:output_type -> weir.v1.PutBorrowedReply
-	5, // 7: weir.v1.Lending.FindInSeeds:output_type -> weir.v1.FindInSeedsReply
-	7, // 8: weir.v1.Lending.ReadSeed:output_type -> weir.v1.ReadSeedReply
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	8, // 0: weir.v1.FindRequest.scheme:type_name -> weir.v1.LeafScheme
+	0, // 1: weir.v1.FindInSeedsRequest.query:type_name -> weir.v1.FindRequest
+	0, // 2: weir.v1.Lending.Find:input_type -> weir.v1.FindRequest
+	2, // 3: weir.v1.Lending.PutBorrowed:input_type -> weir.v1.PutBorrowedRequest
+	4, // 4: weir.v1.Lending.FindInSeeds:input_type -> weir.v1.FindInSeedsRequest
+	6, // 5: weir.v1.Lending.ReadSeed:input_type -> weir.v1.ReadSeedRequest
+	1, // 6: weir.v1.Lending.Find:output_type -> weir.v1.FindReply
+	3, // 7: weir.v1.Lending.PutBorrowed:output_type -> weir.v1.PutBorrowedReply
+	5, // 8: weir.v1.Lending.FindInSeeds:output_type -> weir.v1.FindInSeedsReply
+	7, // 9: weir.v1.Lending.ReadSeed:output_type -> weir.v1.ReadSeedReply
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_lending_proto_init() }
@@ -641,6 +652,7 @@ func file_lending_proto_init() {
 	if File_lending_proto != nil {
 		return
 	}
+	file_provider_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -222,6 +222,7 @@ type VolumeState struct {
 	Classes       []*ClassCount          `protobuf:"bytes,6,rep,name=classes,proto3" json:"classes,omitempty"`
 	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`                              // the volume's first sync was incomplete; the missing ranges read as zeroes
 	MayBeLarger   bool                   `protobuf:"varint,8,opt,name=may_be_larger,json=mayBeLarger,proto3" json:"may_be_larger,omitempty"` // only in OpenSessionRequest.images: chain.Image.MayBeLarger
+	Scheme        *LeafScheme            `protobuf:"bytes,9,opt,name=scheme,proto3" json:"scheme,omitempty"`                                 // of state_hash; absent: XXH3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +313,67 @@ func (x *VolumeState) GetMayBeLarger() bool {
 	return false
 }
 
+func (x *VolumeState) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
+	}
+	return nil
+}
+
+// LeafScheme is a leaf.Scheme. A request for leaves or sums names the scheme in which it wants them, and an absent one is XXH3. Where the
+// point has another scheme, the node hashes its stored content.
+type LeafScheme struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`            // 32 bytes
+	Boundary      uint64                 `protobuf:"varint,2,opt,name=boundary,proto3" json:"boundary,omitempty"` // the first block whose leaf is not keyed; 0: all are keyed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeafScheme) Reset() {
+	*x = LeafScheme{}
+	mi := &file_provider_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeafScheme) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeafScheme) ProtoMessage() {}
+
+func (x *LeafScheme) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeafScheme.ProtoReflect.Descriptor instead.
+func (*LeafScheme) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LeafScheme) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *LeafScheme) GetBoundary() uint64 {
+	if x != nil {
+		return x.Boundary
+	}
+	return 0
+}
+
 type OpenSessionRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Group       []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -338,7 +400,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_provider_proto_msgTypes[4]
+	mi := &file_provider_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -350,7 +412,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[4]
+	mi := &file_provider_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -363,7 +425,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{4}
+	return file_provider_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *OpenSessionRequest) GetGroup() []byte {
@@ -489,7 +551,7 @@ type Ballot struct {
 
 func (x *Ballot) Reset() {
 	*x = Ballot{}
-	mi := &file_provider_proto_msgTypes[5]
+	mi := &file_provider_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +563,7 @@ func (x *Ballot) String() string {
 func (*Ballot) ProtoMessage() {}
 
 func (x *Ballot) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[5]
+	mi := &file_provider_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +576,7 @@ func (x *Ballot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ballot.ProtoReflect.Descriptor instead.
 func (*Ballot) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{5}
+	return file_provider_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Ballot) GetGeneration() uint64 {
@@ -539,13 +601,14 @@ type OpenSessionReply struct {
 	Volumes       []*VolumeState         `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`                       // the volumes at head
 	FormatMax     uint32                 `protobuf:"varint,5,opt,name=format_max,json=formatMax,proto3" json:"format_max,omitempty"` // the highest format version that all replicas can decode
 	Stuck         *Stuck                 `protobuf:"bytes,6,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	LeafKey       []byte                 `protobuf:"bytes,7,opt,name=leaf_key,json=leafKey,proto3" json:"leaf_key,omitempty"` // the cluster's leaf key; empty until every daemon supports keyed leaves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -557,7 +620,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[6]
+	mi := &file_provider_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -570,7 +633,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{6}
+	return file_provider_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OpenSessionReply) GetCluster() []byte {
@@ -615,6 +678,125 @@ func (x *OpenSessionReply) GetStuck() *Stuck {
 	return nil
 }
 
+func (x *OpenSessionReply) GetLeafKey() []byte {
+	if x != nil {
+		return x.LeafKey
+	}
+	return nil
+}
+
+type AdmitConversionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"` // the most data whose leaves the commit would convert; 0: the caller only asks for the key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdmitConversionRequest) Reset() {
+	*x = AdmitConversionRequest{}
+	mi := &file_provider_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdmitConversionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdmitConversionRequest) ProtoMessage() {}
+
+func (x *AdmitConversionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdmitConversionRequest.ProtoReflect.Descriptor instead.
+func (*AdmitConversionRequest) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AdmitConversionRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *AdmitConversionRequest) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *AdmitConversionRequest) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+type AdmitConversionReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LeafKey       []byte                 `protobuf:"bytes,1,opt,name=leaf_key,json=leafKey,proto3" json:"leaf_key,omitempty"` // as in OpenSessionReply
+	Refusal       string                 `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`                // why the conversion must wait; empty: it may continue
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdmitConversionReply) Reset() {
+	*x = AdmitConversionReply{}
+	mi := &file_provider_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdmitConversionReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdmitConversionReply) ProtoMessage() {}
+
+func (x *AdmitConversionReply) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdmitConversionReply.ProtoReflect.Descriptor instead.
+func (*AdmitConversionReply) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AdmitConversionReply) GetLeafKey() []byte {
+	if x != nil {
+		return x.LeafKey
+	}
+	return nil
+}
+
+func (x *AdmitConversionReply) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
 // Stuck reports that damage prevents every reachable replica of a group from ingesting the points after base. The gateway responds with a
 // resync commit; see chain.Commit.IsResync.
 type Stuck struct {
@@ -632,7 +814,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +826,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[7]
+	mi := &file_provider_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +839,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{7}
+	return file_provider_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Stuck) GetBase() *Point {
@@ -724,7 +906,7 @@ type HavePacksRequest struct {
 
 func (x *HavePacksRequest) Reset() {
 	*x = HavePacksRequest{}
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +918,7 @@ func (x *HavePacksRequest) String() string {
 func (*HavePacksRequest) ProtoMessage() {}
 
 func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[8]
+	mi := &file_provider_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +931,7 @@ func (x *HavePacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksRequest.ProtoReflect.Descriptor instead.
 func (*HavePacksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{8}
+	return file_provider_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HavePacksRequest) GetGroup() []byte {
@@ -805,7 +987,7 @@ type HavePacksReply struct {
 
 func (x *HavePacksReply) Reset() {
 	*x = HavePacksReply{}
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +999,7 @@ func (x *HavePacksReply) String() string {
 func (*HavePacksReply) ProtoMessage() {}
 
 func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[9]
+	mi := &file_provider_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +1012,7 @@ func (x *HavePacksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HavePacksReply.ProtoReflect.Descriptor instead.
 func (*HavePacksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{9}
+	return file_provider_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HavePacksReply) GetMissing() []uint32 {
@@ -868,7 +1050,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1062,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1075,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{10}
+	return file_provider_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CommitRequest) GetGroup() []byte {
@@ -951,7 +1133,7 @@ type CommitReply struct {
 
 func (x *CommitReply) Reset() {
 	*x = CommitReply{}
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1145,7 @@ func (x *CommitReply) String() string {
 func (*CommitReply) ProtoMessage() {}
 
 func (x *CommitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1158,7 @@ func (x *CommitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitReply.ProtoReflect.Descriptor instead.
 func (*CommitReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{11}
+	return file_provider_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CommitReply) GetPoint() *Point {
@@ -1026,7 +1208,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1220,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1233,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{12}
+	return file_provider_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteGroupRequest) GetGroup() []byte {
@@ -1092,7 +1274,7 @@ type DeleteGroupReply struct {
 
 func (x *DeleteGroupReply) Reset() {
 	*x = DeleteGroupReply{}
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1286,7 @@ func (x *DeleteGroupReply) String() string {
 func (*DeleteGroupReply) ProtoMessage() {}
 
 func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1299,7 @@ func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupReply.ProtoReflect.Descriptor instead.
 func (*DeleteGroupReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{13}
+	return file_provider_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteGroupReply) GetPoints() uint64 {
@@ -1155,7 +1337,7 @@ type PointInfo struct {
 
 func (x *PointInfo) Reset() {
 	*x = PointInfo{}
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1349,7 @@ func (x *PointInfo) String() string {
 func (*PointInfo) ProtoMessage() {}
 
 func (x *PointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1362,7 @@ func (x *PointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointInfo.ProtoReflect.Descriptor instead.
 func (*PointInfo) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{14}
+	return file_provider_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PointInfo) GetPoint() *Point {
@@ -1291,7 +1473,7 @@ type PointsRequest struct {
 
 func (x *PointsRequest) Reset() {
 	*x = PointsRequest{}
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1485,7 @@ func (x *PointsRequest) String() string {
 func (*PointsRequest) ProtoMessage() {}
 
 func (x *PointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1498,7 @@ func (x *PointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsRequest.ProtoReflect.Descriptor instead.
 func (*PointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{15}
+	return file_provider_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PointsRequest) GetGroup() []byte {
@@ -1382,7 +1564,7 @@ type PointsReply struct {
 
 func (x *PointsReply) Reset() {
 	*x = PointsReply{}
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1576,7 @@ func (x *PointsReply) String() string {
 func (*PointsReply) ProtoMessage() {}
 
 func (x *PointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1589,7 @@ func (x *PointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsReply.ProtoReflect.Descriptor instead.
 func (*PointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{16}
+	return file_provider_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PointsReply) GetPoints() []*PointInfo {
@@ -1462,7 +1644,7 @@ type NamePointRequest struct {
 
 func (x *NamePointRequest) Reset() {
 	*x = NamePointRequest{}
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1656,7 @@ func (x *NamePointRequest) String() string {
 func (*NamePointRequest) ProtoMessage() {}
 
 func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1669,7 @@ func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointRequest.ProtoReflect.Descriptor instead.
 func (*NamePointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{17}
+	return file_provider_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NamePointRequest) GetPoint() *Point {
@@ -1512,7 +1694,7 @@ type NamePointReply struct {
 
 func (x *NamePointReply) Reset() {
 	*x = NamePointReply{}
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1706,7 @@ func (x *NamePointReply) String() string {
 func (*NamePointReply) ProtoMessage() {}
 
 func (x *NamePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1719,7 @@ func (x *NamePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointReply.ProtoReflect.Descriptor instead.
 func (*NamePointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{18}
+	return file_provider_proto_rawDescGZIP(), []int{21}
 }
 
 type DeletePointsRequest struct {
@@ -1553,7 +1735,7 @@ type DeletePointsRequest struct {
 
 func (x *DeletePointsRequest) Reset() {
 	*x = DeletePointsRequest{}
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1747,7 @@ func (x *DeletePointsRequest) String() string {
 func (*DeletePointsRequest) ProtoMessage() {}
 
 func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1760,7 @@ func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsRequest.ProtoReflect.Descriptor instead.
 func (*DeletePointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{19}
+	return file_provider_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeletePointsRequest) GetPoints() []*Point {
@@ -1611,7 +1793,7 @@ type DeletePointsReply struct {
 
 func (x *DeletePointsReply) Reset() {
 	*x = DeletePointsReply{}
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1805,7 @@ func (x *DeletePointsReply) String() string {
 func (*DeletePointsReply) ProtoMessage() {}
 
 func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1818,7 @@ func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsReply.ProtoReflect.Descriptor instead.
 func (*DeletePointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{20}
+	return file_provider_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeletePointsReply) GetDeleted() uint64 {
@@ -1663,7 +1845,7 @@ type RetentionRule struct {
 
 func (x *RetentionRule) Reset() {
 	*x = RetentionRule{}
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1857,7 @@ func (x *RetentionRule) String() string {
 func (*RetentionRule) ProtoMessage() {}
 
 func (x *RetentionRule) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1870,7 @@ func (x *RetentionRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionRule.ProtoReflect.Descriptor instead.
 func (*RetentionRule) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{21}
+	return file_provider_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetentionRule) GetLast() uint32 {
@@ -1757,7 +1939,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1951,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1964,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{22}
+	return file_provider_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetRetentionRequest) GetGroup() []byte {
@@ -1807,7 +1989,7 @@ type SetRetentionReply struct {
 
 func (x *SetRetentionReply) Reset() {
 	*x = SetRetentionReply{}
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +2001,7 @@ func (x *SetRetentionReply) String() string {
 func (*SetRetentionReply) ProtoMessage() {}
 
 func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +2014,7 @@ func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionReply.ProtoReflect.Descriptor instead.
 func (*SetRetentionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{23}
+	return file_provider_proto_rawDescGZIP(), []int{26}
 }
 
 type ReadPointRequest struct {
@@ -1847,7 +2029,7 @@ type ReadPointRequest struct {
 
 func (x *ReadPointRequest) Reset() {
 	*x = ReadPointRequest{}
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2041,7 @@ func (x *ReadPointRequest) String() string {
 func (*ReadPointRequest) ProtoMessage() {}
 
 func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2054,7 @@ func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointRequest.ProtoReflect.Descriptor instead.
 func (*ReadPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{24}
+	return file_provider_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadPointRequest) GetPoint() *Point {
@@ -1912,7 +2094,7 @@ type ReadPointReply struct {
 
 func (x *ReadPointReply) Reset() {
 	*x = ReadPointReply{}
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2106,7 @@ func (x *ReadPointReply) String() string {
 func (*ReadPointReply) ProtoMessage() {}
 
 func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2119,7 @@ func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointReply.ProtoReflect.Descriptor instead.
 func (*ReadPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{25}
+	return file_provider_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadPointReply) GetData() []byte {
@@ -1958,7 +2140,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2152,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2165,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{26}
+	return file_provider_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Extent) GetOffset() int64 {
@@ -2023,7 +2205,7 @@ type PointExtentsRequest struct {
 
 func (x *PointExtentsRequest) Reset() {
 	*x = PointExtentsRequest{}
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2217,7 @@ func (x *PointExtentsRequest) String() string {
 func (*PointExtentsRequest) ProtoMessage() {}
 
 func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2230,7 @@ func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsRequest.ProtoReflect.Descriptor instead.
 func (*PointExtentsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{27}
+	return file_provider_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PointExtentsRequest) GetPoint() *Point {
@@ -2103,7 +2285,7 @@ type PointExtentsReply struct {
 
 func (x *PointExtentsReply) Reset() {
 	*x = PointExtentsReply{}
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2297,7 @@ func (x *PointExtentsReply) String() string {
 func (*PointExtentsReply) ProtoMessage() {}
 
 func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2310,7 @@ func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsReply.ProtoReflect.Descriptor instead.
 func (*PointExtentsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{28}
+	return file_provider_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PointExtentsReply) GetExtents() []*Extent {
@@ -2153,13 +2335,14 @@ type LeavesRequest struct {
 	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`       // number of blocks, at most 262144
 	Read          bool                   `protobuf:"varint,5,opt,name=read,proto3" json:"read,omitempty"`         // hash the stored bytes instead of answering from the index
 	Readable      bool                   `protobuf:"varint,6,opt,name=readable,proto3" json:"readable,omitempty"` // invert the leaf of each block that the node cannot read, so that it differs from any content
+	Scheme        *LeafScheme            `protobuf:"bytes,7,opt,name=scheme,proto3" json:"scheme,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeavesRequest) Reset() {
 	*x = LeavesRequest{}
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2354,7 @@ func (x *LeavesRequest) String() string {
 func (*LeavesRequest) ProtoMessage() {}
 
 func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2367,7 @@ func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesRequest.ProtoReflect.Descriptor instead.
 func (*LeavesRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{29}
+	return file_provider_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeavesRequest) GetPoint() *Point {
@@ -2229,6 +2412,13 @@ func (x *LeavesRequest) GetReadable() bool {
 	return false
 }
 
+func (x *LeavesRequest) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
+	}
+	return nil
+}
+
 type LeavesReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaves        []byte                 `protobuf:"bytes,1,opt,name=leaves,proto3" json:"leaves,omitempty"` // 8 bytes each, little-endian
@@ -2238,7 +2428,7 @@ type LeavesReply struct {
 
 func (x *LeavesReply) Reset() {
 	*x = LeavesReply{}
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2440,7 @@ func (x *LeavesReply) String() string {
 func (*LeavesReply) ProtoMessage() {}
 
 func (x *LeavesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2453,7 @@ func (x *LeavesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesReply.ProtoReflect.Descriptor instead.
 func (*LeavesReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{30}
+	return file_provider_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LeavesReply) GetLeaves() []byte {
@@ -2285,7 +2475,7 @@ type WaitPointRequest struct {
 
 func (x *WaitPointRequest) Reset() {
 	*x = WaitPointRequest{}
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2487,7 @@ func (x *WaitPointRequest) String() string {
 func (*WaitPointRequest) ProtoMessage() {}
 
 func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2500,7 @@ func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointRequest.ProtoReflect.Descriptor instead.
 func (*WaitPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{31}
+	return file_provider_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitPointRequest) GetPoint() *Point {
@@ -2350,7 +2540,7 @@ type WaitPointReply struct {
 
 func (x *WaitPointReply) Reset() {
 	*x = WaitPointReply{}
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2552,7 @@ func (x *WaitPointReply) String() string {
 func (*WaitPointReply) ProtoMessage() {}
 
 func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2565,7 @@ func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointReply.ProtoReflect.Descriptor instead.
 func (*WaitPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{32}
+	return file_provider_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WaitPointReply) GetHead() *Point {
@@ -2400,7 +2590,7 @@ type ExplainPointRequest struct {
 
 func (x *ExplainPointRequest) Reset() {
 	*x = ExplainPointRequest{}
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2602,7 @@ func (x *ExplainPointRequest) String() string {
 func (*ExplainPointRequest) ProtoMessage() {}
 
 func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2615,7 @@ func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{33}
+	return file_provider_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainPointRequest) GetPoint() *Point {
@@ -2491,7 +2681,7 @@ type ExplainedChunk struct {
 
 func (x *ExplainedChunk) Reset() {
 	*x = ExplainedChunk{}
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2693,7 @@ func (x *ExplainedChunk) String() string {
 func (*ExplainedChunk) ProtoMessage() {}
 
 func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2706,7 @@ func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedChunk.ProtoReflect.Descriptor instead.
 func (*ExplainedChunk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{34}
+	return file_provider_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainedChunk) GetVolume() []byte {
@@ -2566,7 +2756,7 @@ type ExplainedTotal struct {
 
 func (x *ExplainedTotal) Reset() {
 	*x = ExplainedTotal{}
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2768,7 @@ func (x *ExplainedTotal) String() string {
 func (*ExplainedTotal) ProtoMessage() {}
 
 func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2781,7 @@ func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedTotal.ProtoReflect.Descriptor instead.
 func (*ExplainedTotal) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{35}
+	return file_provider_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainedTotal) GetClass() uint32 {
@@ -2630,7 +2820,7 @@ type ExplainPointReply struct {
 
 func (x *ExplainPointReply) Reset() {
 	*x = ExplainPointReply{}
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2832,7 @@ func (x *ExplainPointReply) String() string {
 func (*ExplainPointReply) ProtoMessage() {}
 
 func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2845,7 @@ func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointReply.ProtoReflect.Descriptor instead.
 func (*ExplainPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{36}
+	return file_provider_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainPointReply) GetChunks() []*ExplainedChunk {
@@ -2723,7 +2913,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2925,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2938,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{37}
+	return file_provider_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Disk) GetId() []byte {
@@ -2830,7 +3020,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +3032,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +3045,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{38}
+	return file_provider_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiskStatus) GetDisk() *Disk {
@@ -2965,7 +3155,7 @@ type AddDiskRequest struct {
 
 func (x *AddDiskRequest) Reset() {
 	*x = AddDiskRequest{}
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3167,7 @@ func (x *AddDiskRequest) String() string {
 func (*AddDiskRequest) ProtoMessage() {}
 
 func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3180,7 @@ func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskRequest.ProtoReflect.Descriptor instead.
 func (*AddDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{39}
+	return file_provider_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AddDiskRequest) GetDisk() *Disk {
@@ -3009,7 +3199,7 @@ type AddDiskReply struct {
 
 func (x *AddDiskReply) Reset() {
 	*x = AddDiskReply{}
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3211,7 @@ func (x *AddDiskReply) String() string {
 func (*AddDiskReply) ProtoMessage() {}
 
 func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3224,7 @@ func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskReply.ProtoReflect.Descriptor instead.
 func (*AddDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{40}
+	return file_provider_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddDiskReply) GetDisk() *Disk {
@@ -3057,7 +3247,7 @@ type RemoveDiskRequest struct {
 
 func (x *RemoveDiskRequest) Reset() {
 	*x = RemoveDiskRequest{}
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3259,7 @@ func (x *RemoveDiskRequest) String() string {
 func (*RemoveDiskRequest) ProtoMessage() {}
 
 func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3272,7 @@ func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskRequest.ProtoReflect.Descriptor instead.
 func (*RemoveDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{41}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveDiskRequest) GetId() []byte {
@@ -3115,7 +3305,7 @@ type RemoveDiskReply struct {
 
 func (x *RemoveDiskReply) Reset() {
 	*x = RemoveDiskReply{}
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3317,7 @@ func (x *RemoveDiskReply) String() string {
 func (*RemoveDiskReply) ProtoMessage() {}
 
 func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3330,7 @@ func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskReply.ProtoReflect.Descriptor instead.
 func (*RemoveDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{42}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemoveDiskReply) GetStill() string {
@@ -3164,7 +3354,7 @@ type DisksRequest struct {
 
 func (x *DisksRequest) Reset() {
 	*x = DisksRequest{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3366,7 @@ func (x *DisksRequest) String() string {
 func (*DisksRequest) ProtoMessage() {}
 
 func (x *DisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3379,7 @@ func (x *DisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksRequest.ProtoReflect.Descriptor instead.
 func (*DisksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DisksRequest) GetGroup() []byte {
@@ -3247,7 +3437,7 @@ type DiskCandidate struct {
 
 func (x *DiskCandidate) Reset() {
 	*x = DiskCandidate{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3449,7 @@ func (x *DiskCandidate) String() string {
 func (*DiskCandidate) ProtoMessage() {}
 
 func (x *DiskCandidate) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3462,7 @@ func (x *DiskCandidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskCandidate.ProtoReflect.Descriptor instead.
 func (*DiskCandidate) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DiskCandidate) GetNode() string {
@@ -3317,7 +3507,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3519,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3532,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Place) GetUse() uint32 {
@@ -3393,7 +3583,7 @@ type DisksReply struct {
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3595,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3608,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -3466,7 +3656,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3668,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3681,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -3522,7 +3712,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3724,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3737,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -3615,7 +3805,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3817,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3830,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3764,7 +3954,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3966,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +3979,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3863,7 +4053,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3875,7 +4065,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3888,7 +4078,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3997,7 +4187,7 @@ type JournalLoss struct {
 
 func (x *JournalLoss) Reset() {
 	*x = JournalLoss{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4199,7 @@ func (x *JournalLoss) String() string {
 func (*JournalLoss) ProtoMessage() {}
 
 func (x *JournalLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4212,7 @@ func (x *JournalLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalLoss.ProtoReflect.Descriptor instead.
 func (*JournalLoss) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JournalLoss) GetNode() string {
@@ -4079,7 +4269,7 @@ type RefusedDeletion struct {
 
 func (x *RefusedDeletion) Reset() {
 	*x = RefusedDeletion{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4281,7 @@ func (x *RefusedDeletion) String() string {
 func (*RefusedDeletion) ProtoMessage() {}
 
 func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4294,7 @@ func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDeletion.ProtoReflect.Descriptor instead.
 func (*RefusedDeletion) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RefusedDeletion) GetGateway() string {
@@ -4162,7 +4352,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4364,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4377,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -4370,7 +4560,7 @@ type LostRange struct {
 
 func (x *LostRange) Reset() {
 	*x = LostRange{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4572,7 @@ func (x *LostRange) String() string {
 func (*LostRange) ProtoMessage() {}
 
 func (x *LostRange) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4585,7 @@ func (x *LostRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
 func (*LostRange) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LostRange) GetVolume() []byte {
@@ -4432,7 +4622,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4634,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4647,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Contact) GetState() string {
@@ -4511,7 +4701,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4713,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4726,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -4604,7 +4794,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4806,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4819,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -4703,7 +4893,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4905,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4918,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4784,7 +4974,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4986,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +4999,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4855,7 +5045,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4867,7 +5057,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4880,7 +5070,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4993,7 +5183,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5195,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5208,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{62}
+	return file_provider_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -5058,7 +5248,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5070,7 +5260,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5083,7 +5273,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{63}
+	return file_provider_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -5103,7 +5293,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5305,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5318,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{64}
+	return file_provider_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -5153,7 +5343,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5165,7 +5355,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5178,7 +5368,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{65}
+	return file_provider_proto_rawDescGZIP(), []int{68}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -5191,7 +5381,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5393,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5406,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{66}
+	return file_provider_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -5236,7 +5426,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5438,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5451,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{67}
+	return file_provider_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -5290,7 +5480,7 @@ type Defaults struct {
 
 func (x *Defaults) Reset() {
 	*x = Defaults{}
-	mi := &file_provider_proto_msgTypes[68]
+	mi := &file_provider_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5492,7 @@ func (x *Defaults) String() string {
 func (*Defaults) ProtoMessage() {}
 
 func (x *Defaults) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[68]
+	mi := &file_provider_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5505,7 @@ func (x *Defaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Defaults.ProtoReflect.Descriptor instead.
 func (*Defaults) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{68}
+	return file_provider_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Defaults) GetRule() *RetentionRule {
@@ -5349,7 +5539,7 @@ type StandbyDefault struct {
 
 func (x *StandbyDefault) Reset() {
 	*x = StandbyDefault{}
-	mi := &file_provider_proto_msgTypes[69]
+	mi := &file_provider_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5361,7 +5551,7 @@ func (x *StandbyDefault) String() string {
 func (*StandbyDefault) ProtoMessage() {}
 
 func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[69]
+	mi := &file_provider_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5374,7 +5564,7 @@ func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyDefault.ProtoReflect.Descriptor instead.
 func (*StandbyDefault) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{69}
+	return file_provider_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StandbyDefault) GetDirectory() string {
@@ -5412,7 +5602,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"wire_bytes\x18\x03 \x01(\x04R\twireBytes\x12\x1f\n" +
 	"\vshare_bytes\x18\x04 \x01(\x04R\n" +
-	"shareBytes\"\xf8\x01\n" +
+	"shareBytes\"\xa5\x02\n" +
 	"\vVolumeState\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5423,7 +5613,12 @@ const file_provider_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
 	"\apartial\x18\a \x01(\bR\apartial\x12\"\n" +
-	"\rmay_be_larger\x18\b \x01(\bR\vmayBeLarger\"\xfa\x03\n" +
+	"\rmay_be_larger\x18\b \x01(\bR\vmayBeLarger\x12+\n" +
+	"\x06scheme\x18\t \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\":\n" +
+	"\n" +
+	"LeafScheme\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1a\n" +
+	"\bboundary\x18\x02 \x01(\x04R\bboundary\"\xfa\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +
@@ -5449,7 +5644,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
-	"\x04copy\x18\x02 \x01(\fR\x04copy\"\xd9\x01\n" +
+	"\x04copy\x18\x02 \x01(\fR\x04copy\"\xf4\x01\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\"\n" +
@@ -5457,7 +5652,15 @@ const file_provider_proto_rawDesc = "" +
 	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
 	"format_max\x18\x05 \x01(\rR\tformatMax\x12$\n" +
-	"\x05stuck\x18\x06 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\xc9\x01\n" +
+	"\x05stuck\x18\x06 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12\x19\n" +
+	"\bleaf_key\x18\a \x01(\fR\aleafKey\"X\n" +
+	"\x16AdmitConversionRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\"K\n" +
+	"\x14AdmitConversionReply\x12\x19\n" +
+	"\bleaf_key\x18\x01 \x01(\fR\aleafKey\x12\x18\n" +
+	"\arefusal\x18\x02 \x01(\tR\arefusal\"\xc9\x01\n" +
 	"\x05Stuck\x12\"\n" +
 	"\x04base\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x04base\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -5574,14 +5777,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x04lost\x18\x06 \x01(\bR\x04lost\"c\n" +
 	"\x11PointExtentsReply\x12)\n" +
 	"\aextents\x18\x01 \x03(\v2\x0f.weir.v1.ExtentR\aextents\x12#\n" +
-	"\x04lost\x18\x02 \x03(\v2\x0f.weir.v1.ExtentR\x04lost\"\xa9\x01\n" +
+	"\x04lost\x18\x02 \x03(\v2\x0f.weir.v1.ExtentR\x04lost\"\xd6\x01\n" +
 	"\rLeavesRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\rR\x05count\x12\x12\n" +
 	"\x04read\x18\x05 \x01(\bR\x04read\x12\x1a\n" +
-	"\breadable\x18\x06 \x01(\bR\breadable\"%\n" +
+	"\breadable\x18\x06 \x01(\bR\breadable\x12+\n" +
+	"\x06scheme\x18\a \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\"%\n" +
 	"\vLeavesReply\x12\x16\n" +
 	"\x06leaves\x18\x01 \x01(\fR\x06leaves\"\x85\x01\n" +
 	"\x10WaitPointRequest\x12$\n" +
@@ -5861,11 +6065,12 @@ const file_provider_proto_rawDesc = "" +
 	"\astandby\x18\x03 \x01(\v2\x17.weir.v1.StandbyDefaultR\astandby\"B\n" +
 	"\x0eStandbyDefault\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node2\x97\v\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node2\xea\v\n" +
 	"\bProvider\x12E\n" +
 	"\vOpenSession\x12\x1b.weir.v1.OpenSessionRequest\x1a\x19.weir.v1.OpenSessionReply\x12?\n" +
 	"\tHavePacks\x12\x19.weir.v1.HavePacksRequest\x1a\x17.weir.v1.HavePacksReply\x126\n" +
-	"\x06Commit\x12\x16.weir.v1.CommitRequest\x1a\x14.weir.v1.CommitReply\x12E\n" +
+	"\x06Commit\x12\x16.weir.v1.CommitRequest\x1a\x14.weir.v1.CommitReply\x12Q\n" +
+	"\x0fAdmitConversion\x12\x1f.weir.v1.AdmitConversionRequest\x1a\x1d.weir.v1.AdmitConversionReply\x12E\n" +
 	"\vDeleteGroup\x12\x1b.weir.v1.DeleteGroupRequest\x1a\x19.weir.v1.DeleteGroupReply\x12K\n" +
 	"\rChangeMachine\x12\x1d.weir.v1.ChangeMachineRequest\x1a\x1b.weir.v1.ChangeMachineReply\x12B\n" +
 	"\n" +
@@ -5901,204 +6106,211 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_provider_proto_goTypes = []any{
-	(*Point)(nil),                // 0: weir.v1.Point
-	(*PackRef)(nil),              // 1: weir.v1.PackRef
-	(*ClassCount)(nil),           // 2: weir.v1.ClassCount
-	(*VolumeState)(nil),          // 3: weir.v1.VolumeState
-	(*OpenSessionRequest)(nil),   // 4: weir.v1.OpenSessionRequest
-	(*Ballot)(nil),               // 5: weir.v1.Ballot
-	(*OpenSessionReply)(nil),     // 6: weir.v1.OpenSessionReply
-	(*Stuck)(nil),                // 7: weir.v1.Stuck
-	(*HavePacksRequest)(nil),     // 8: weir.v1.HavePacksRequest
-	(*HavePacksReply)(nil),       // 9: weir.v1.HavePacksReply
-	(*CommitRequest)(nil),        // 10: weir.v1.CommitRequest
-	(*CommitReply)(nil),          // 11: weir.v1.CommitReply
-	(*DeleteGroupRequest)(nil),   // 12: weir.v1.DeleteGroupRequest
-	(*DeleteGroupReply)(nil),     // 13: weir.v1.DeleteGroupReply
-	(*PointInfo)(nil),            // 14: weir.v1.PointInfo
-	(*PointsRequest)(nil),        // 15: weir.v1.PointsRequest
-	(*PointsReply)(nil),          // 16: weir.v1.PointsReply
-	(*NamePointRequest)(nil),     // 17: weir.v1.NamePointRequest
-	(*NamePointReply)(nil),       // 18: weir.v1.NamePointReply
-	(*DeletePointsRequest)(nil),  // 19: weir.v1.DeletePointsRequest
-	(*DeletePointsReply)(nil),    // 20: weir.v1.DeletePointsReply
-	(*RetentionRule)(nil),        // 21: weir.v1.RetentionRule
-	(*SetRetentionRequest)(nil),  // 22: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),    // 23: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),     // 24: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),       // 25: weir.v1.ReadPointReply
-	(*Extent)(nil),               // 26: weir.v1.Extent
-	(*PointExtentsRequest)(nil),  // 27: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),    // 28: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),        // 29: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),          // 30: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),     // 31: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),       // 32: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil),  // 33: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),       // 34: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),       // 35: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),    // 36: weir.v1.ExplainPointReply
-	(*Disk)(nil),                 // 37: weir.v1.Disk
-	(*DiskStatus)(nil),           // 38: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),       // 39: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),         // 40: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),    // 41: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),      // 42: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),         // 43: weir.v1.DisksRequest
-	(*DiskCandidate)(nil),        // 44: weir.v1.DiskCandidate
-	(*Place)(nil),                // 45: weir.v1.Place
-	(*DisksReply)(nil),           // 46: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),    // 47: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),      // 48: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),           // 49: weir.v1.NodeStatus
-	(*Shortfall)(nil),            // 50: weir.v1.Shortfall
-	(*Kept)(nil),                 // 51: weir.v1.Kept
-	(*JournalLoss)(nil),          // 52: weir.v1.JournalLoss
-	(*RefusedDeletion)(nil),      // 53: weir.v1.RefusedDeletion
-	(*GroupStatus)(nil),          // 54: weir.v1.GroupStatus
-	(*LostRange)(nil),            // 55: weir.v1.LostRange
-	(*Contact)(nil),              // 56: weir.v1.Contact
-	(*StatusRequest)(nil),        // 57: weir.v1.StatusRequest
-	(*GatewayReport)(nil),        // 58: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),          // 59: weir.v1.GroupPolicy
-	(*GroupLag)(nil),             // 60: weir.v1.GroupLag
-	(*StatusReply)(nil),          // 61: weir.v1.StatusReply
-	(*JoinRequest)(nil),          // 62: weir.v1.JoinRequest
-	(*JoinReply)(nil),            // 63: weir.v1.JoinReply
-	(*RemoveRequest)(nil),        // 64: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),          // 65: weir.v1.RemoveReply
-	(*PutPackReply)(nil),         // 66: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),     // 67: weir.v1.FetchPackRequest
-	(*Defaults)(nil),             // 68: weir.v1.Defaults
-	(*StandbyDefault)(nil),       // 69: weir.v1.StandbyDefault
-	(*MachineRecord)(nil),        // 70: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 71: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 72: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 73: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 74: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 75: weir.v1.ChangeHostReply
+	(*Point)(nil),                  // 0: weir.v1.Point
+	(*PackRef)(nil),                // 1: weir.v1.PackRef
+	(*ClassCount)(nil),             // 2: weir.v1.ClassCount
+	(*VolumeState)(nil),            // 3: weir.v1.VolumeState
+	(*LeafScheme)(nil),             // 4: weir.v1.LeafScheme
+	(*OpenSessionRequest)(nil),     // 5: weir.v1.OpenSessionRequest
+	(*Ballot)(nil),                 // 6: weir.v1.Ballot
+	(*OpenSessionReply)(nil),       // 7: weir.v1.OpenSessionReply
+	(*AdmitConversionRequest)(nil), // 8: weir.v1.AdmitConversionRequest
+	(*AdmitConversionReply)(nil),   // 9: weir.v1.AdmitConversionReply
+	(*Stuck)(nil),                  // 10: weir.v1.Stuck
+	(*HavePacksRequest)(nil),       // 11: weir.v1.HavePacksRequest
+	(*HavePacksReply)(nil),         // 12: weir.v1.HavePacksReply
+	(*CommitRequest)(nil),          // 13: weir.v1.CommitRequest
+	(*CommitReply)(nil),            // 14: weir.v1.CommitReply
+	(*DeleteGroupRequest)(nil),     // 15: weir.v1.DeleteGroupRequest
+	(*DeleteGroupReply)(nil),       // 16: weir.v1.DeleteGroupReply
+	(*PointInfo)(nil),              // 17: weir.v1.PointInfo
+	(*PointsRequest)(nil),          // 18: weir.v1.PointsRequest
+	(*PointsReply)(nil),            // 19: weir.v1.PointsReply
+	(*NamePointRequest)(nil),       // 20: weir.v1.NamePointRequest
+	(*NamePointReply)(nil),         // 21: weir.v1.NamePointReply
+	(*DeletePointsRequest)(nil),    // 22: weir.v1.DeletePointsRequest
+	(*DeletePointsReply)(nil),      // 23: weir.v1.DeletePointsReply
+	(*RetentionRule)(nil),          // 24: weir.v1.RetentionRule
+	(*SetRetentionRequest)(nil),    // 25: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),      // 26: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),       // 27: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),         // 28: weir.v1.ReadPointReply
+	(*Extent)(nil),                 // 29: weir.v1.Extent
+	(*PointExtentsRequest)(nil),    // 30: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),      // 31: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),          // 32: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),            // 33: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),       // 34: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),         // 35: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil),    // 36: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),         // 37: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),         // 38: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),      // 39: weir.v1.ExplainPointReply
+	(*Disk)(nil),                   // 40: weir.v1.Disk
+	(*DiskStatus)(nil),             // 41: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),         // 42: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),           // 43: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),      // 44: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),        // 45: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),           // 46: weir.v1.DisksRequest
+	(*DiskCandidate)(nil),          // 47: weir.v1.DiskCandidate
+	(*Place)(nil),                  // 48: weir.v1.Place
+	(*DisksReply)(nil),             // 49: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),      // 50: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),        // 51: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),             // 52: weir.v1.NodeStatus
+	(*Shortfall)(nil),              // 53: weir.v1.Shortfall
+	(*Kept)(nil),                   // 54: weir.v1.Kept
+	(*JournalLoss)(nil),            // 55: weir.v1.JournalLoss
+	(*RefusedDeletion)(nil),        // 56: weir.v1.RefusedDeletion
+	(*GroupStatus)(nil),            // 57: weir.v1.GroupStatus
+	(*LostRange)(nil),              // 58: weir.v1.LostRange
+	(*Contact)(nil),                // 59: weir.v1.Contact
+	(*StatusRequest)(nil),          // 60: weir.v1.StatusRequest
+	(*GatewayReport)(nil),          // 61: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),            // 62: weir.v1.GroupPolicy
+	(*GroupLag)(nil),               // 63: weir.v1.GroupLag
+	(*StatusReply)(nil),            // 64: weir.v1.StatusReply
+	(*JoinRequest)(nil),            // 65: weir.v1.JoinRequest
+	(*JoinReply)(nil),              // 66: weir.v1.JoinReply
+	(*RemoveRequest)(nil),          // 67: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),            // 68: weir.v1.RemoveReply
+	(*PutPackReply)(nil),           // 69: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),       // 70: weir.v1.FetchPackRequest
+	(*Defaults)(nil),               // 71: weir.v1.Defaults
+	(*StandbyDefault)(nil),         // 72: weir.v1.StandbyDefault
+	(*MachineRecord)(nil),          // 73: weir.v1.MachineRecord
+	(*HostRecord)(nil),             // 74: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil),   // 75: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),      // 76: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),     // 77: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),        // 78: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
-	0,  // 1: weir.v1.OpenSessionRequest.known_head:type_name -> weir.v1.Point
-	0,  // 2: weir.v1.OpenSessionRequest.sent:type_name -> weir.v1.Point
-	3,  // 3: weir.v1.OpenSessionRequest.images:type_name -> weir.v1.VolumeState
-	5,  // 4: weir.v1.OpenSessionRequest.ballot:type_name -> weir.v1.Ballot
-	0,  // 5: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
-	3,  // 6: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
-	7,  // 7: weir.v1.OpenSessionReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 8: weir.v1.Stuck.base:type_name -> weir.v1.Point
-	3,  // 9: weir.v1.Stuck.volumes:type_name -> weir.v1.VolumeState
-	1,  // 10: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
-	0,  // 11: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
-	7,  // 12: weir.v1.HavePacksReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 13: weir.v1.CommitReply.point:type_name -> weir.v1.Point
-	7,  // 14: weir.v1.CommitReply.stuck:type_name -> weir.v1.Stuck
-	0,  // 15: weir.v1.PointInfo.point:type_name -> weir.v1.Point
-	3,  // 16: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
-	14, // 17: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
-	0,  // 18: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
-	0,  // 19: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
-	0,  // 20: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
-	0,  // 21: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	26, // 22: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	26, // 23: weir.v1.PointExtentsReply.lost:type_name -> weir.v1.Extent
-	0,  // 24: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
-	0,  // 25: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
-	0,  // 26: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
-	0,  // 27: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
-	0,  // 28: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	34, // 29: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
-	3,  // 30: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	35, // 31: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
-	0,  // 32: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	37, // 33: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
-	0,  // 34: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	26, // 35: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	26, // 36: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
-	37, // 37: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	37, // 38: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	37, // 39: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	37, // 40: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
-	38, // 41: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	45, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
-	44, // 43: weir.v1.DisksReply.candidates:type_name -> weir.v1.DiskCandidate
-	0,  // 44: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	26, // 45: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	50, // 46: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	21, // 47: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
-	53, // 48: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
-	52, // 49: weir.v1.Kept.journal_losses:type_name -> weir.v1.JournalLoss
-	0,  // 50: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 51: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 52: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	51, // 53: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	56, // 54: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 55: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	7,  // 56: weir.v1.GroupStatus.stalled:type_name -> weir.v1.Stuck
-	55, // 57: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	70, // 58: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	59, // 59: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	58, // 60: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	60, // 61: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	59, // 62: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	49, // 63: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	54, // 64: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	71, // 65: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	68, // 66: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
-	21, // 67: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
-	69, // 68: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
-	4,  // 69: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 70: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 71: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 72: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	72, // 73: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	73, // 74: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 75: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 76: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 77: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 78: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 79: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 80: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 81: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 82: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 83: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 84: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 85: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 86: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	47, // 87: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	57, // 88: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	62, // 89: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	64, // 90: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 91: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 92: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 93: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 94: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	74, // 95: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	75, // 96: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 97: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 98: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 99: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 100: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 101: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 102: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 103: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 104: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 105: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 106: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 107: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	46, // 108: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	48, // 109: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	61, // 110: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	63, // 111: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	65, // 112: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	91, // [91:113] is the sub-list for method output_type
-	69, // [69:91] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	4,  // 1: weir.v1.VolumeState.scheme:type_name -> weir.v1.LeafScheme
+	0,  // 2: weir.v1.OpenSessionRequest.known_head:type_name -> weir.v1.Point
+	0,  // 3: weir.v1.OpenSessionRequest.sent:type_name -> weir.v1.Point
+	3,  // 4: weir.v1.OpenSessionRequest.images:type_name -> weir.v1.VolumeState
+	6,  // 5: weir.v1.OpenSessionRequest.ballot:type_name -> weir.v1.Ballot
+	0,  // 6: weir.v1.OpenSessionReply.head:type_name -> weir.v1.Point
+	3,  // 7: weir.v1.OpenSessionReply.volumes:type_name -> weir.v1.VolumeState
+	10, // 8: weir.v1.OpenSessionReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 9: weir.v1.Stuck.base:type_name -> weir.v1.Point
+	3,  // 10: weir.v1.Stuck.volumes:type_name -> weir.v1.VolumeState
+	1,  // 11: weir.v1.HavePacksRequest.packs:type_name -> weir.v1.PackRef
+	0,  // 12: weir.v1.HavePacksRequest.known_head:type_name -> weir.v1.Point
+	10, // 13: weir.v1.HavePacksReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 14: weir.v1.CommitReply.point:type_name -> weir.v1.Point
+	10, // 15: weir.v1.CommitReply.stuck:type_name -> weir.v1.Stuck
+	0,  // 16: weir.v1.PointInfo.point:type_name -> weir.v1.Point
+	3,  // 17: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
+	17, // 18: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
+	0,  // 19: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
+	0,  // 20: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
+	0,  // 21: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
+	0,  // 22: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
+	29, // 23: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	29, // 24: weir.v1.PointExtentsReply.lost:type_name -> weir.v1.Extent
+	0,  // 25: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
+	4,  // 26: weir.v1.LeavesRequest.scheme:type_name -> weir.v1.LeafScheme
+	0,  // 27: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
+	0,  // 28: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
+	0,  // 29: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
+	0,  // 30: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
+	37, // 31: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	3,  // 32: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
+	38, // 33: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	0,  // 34: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
+	40, // 35: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	0,  // 36: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
+	29, // 37: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	29, // 38: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
+	40, // 39: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	40, // 40: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	40, // 41: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	40, // 42: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
+	41, // 43: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	48, // 44: weir.v1.DisksReply.place:type_name -> weir.v1.Place
+	47, // 45: weir.v1.DisksReply.candidates:type_name -> weir.v1.DiskCandidate
+	0,  // 46: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	29, // 47: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	53, // 48: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	24, // 49: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
+	56, // 50: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
+	55, // 51: weir.v1.Kept.journal_losses:type_name -> weir.v1.JournalLoss
+	0,  // 52: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 53: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 54: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	54, // 55: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	59, // 56: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	10, // 57: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	10, // 58: weir.v1.GroupStatus.stalled:type_name -> weir.v1.Stuck
+	58, // 59: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	73, // 60: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	62, // 61: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	61, // 62: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	63, // 63: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	62, // 64: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	52, // 65: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	57, // 66: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	74, // 67: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	71, // 68: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
+	24, // 69: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
+	72, // 70: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
+	5,  // 71: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	11, // 72: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	13, // 73: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	8,  // 74: weir.v1.Provider.AdmitConversion:input_type -> weir.v1.AdmitConversionRequest
+	15, // 75: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	75, // 76: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	76, // 77: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	18, // 78: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	20, // 79: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	22, // 80: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	25, // 81: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	27, // 82: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	30, // 83: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	32, // 84: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	34, // 85: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	36, // 86: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	42, // 87: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	44, // 88: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	46, // 89: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	50, // 90: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	60, // 91: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	65, // 92: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	67, // 93: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	7,  // 94: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	12, // 95: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	14, // 96: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	9,  // 97: weir.v1.Provider.AdmitConversion:output_type -> weir.v1.AdmitConversionReply
+	16, // 98: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	77, // 99: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	78, // 100: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	19, // 101: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	21, // 102: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	23, // 103: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	26, // 104: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	28, // 105: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	31, // 106: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	33, // 107: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	35, // 108: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	39, // 109: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	43, // 110: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	45, // 111: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	49, // 112: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	51, // 113: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	64, // 114: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	66, // 115: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	68, // 116: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	94, // [94:117] is the sub-list for method output_type
+	71, // [71:94] is the sub-list for method input_type
+	71, // [71:71] is the sub-list for extension type_name
+	71, // [71:71] is the sub-list for extension extendee
+	0,  // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -6107,14 +6319,14 @@ func file_provider_proto_init() {
 		return
 	}
 	file_inventory_proto_init()
-	file_provider_proto_msgTypes[56].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[59].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   70,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,28 +22,29 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Provider_OpenSession_FullMethodName   = "/weir.v1.Provider/OpenSession"
-	Provider_HavePacks_FullMethodName     = "/weir.v1.Provider/HavePacks"
-	Provider_Commit_FullMethodName        = "/weir.v1.Provider/Commit"
-	Provider_DeleteGroup_FullMethodName   = "/weir.v1.Provider/DeleteGroup"
-	Provider_ChangeMachine_FullMethodName = "/weir.v1.Provider/ChangeMachine"
-	Provider_ChangeHost_FullMethodName    = "/weir.v1.Provider/ChangeHost"
-	Provider_Points_FullMethodName        = "/weir.v1.Provider/Points"
-	Provider_NamePoint_FullMethodName     = "/weir.v1.Provider/NamePoint"
-	Provider_DeletePoints_FullMethodName  = "/weir.v1.Provider/DeletePoints"
-	Provider_SetRetention_FullMethodName  = "/weir.v1.Provider/SetRetention"
-	Provider_ReadPoint_FullMethodName     = "/weir.v1.Provider/ReadPoint"
-	Provider_PointExtents_FullMethodName  = "/weir.v1.Provider/PointExtents"
-	Provider_Leaves_FullMethodName        = "/weir.v1.Provider/Leaves"
-	Provider_WaitPoint_FullMethodName     = "/weir.v1.Provider/WaitPoint"
-	Provider_ExplainPoint_FullMethodName  = "/weir.v1.Provider/ExplainPoint"
-	Provider_AddDisk_FullMethodName       = "/weir.v1.Provider/AddDisk"
-	Provider_RemoveDisk_FullMethodName    = "/weir.v1.Provider/RemoveDisk"
-	Provider_Disks_FullMethodName         = "/weir.v1.Provider/Disks"
-	Provider_VerifyDisk_FullMethodName    = "/weir.v1.Provider/VerifyDisk"
-	Provider_Status_FullMethodName        = "/weir.v1.Provider/Status"
-	Provider_Join_FullMethodName          = "/weir.v1.Provider/Join"
-	Provider_Remove_FullMethodName        = "/weir.v1.Provider/Remove"
+	Provider_OpenSession_FullMethodName     = "/weir.v1.Provider/OpenSession"
+	Provider_HavePacks_FullMethodName       = "/weir.v1.Provider/HavePacks"
+	Provider_Commit_FullMethodName          = "/weir.v1.Provider/Commit"
+	Provider_AdmitConversion_FullMethodName = "/weir.v1.Provider/AdmitConversion"
+	Provider_DeleteGroup_FullMethodName     = "/weir.v1.Provider/DeleteGroup"
+	Provider_ChangeMachine_FullMethodName   = "/weir.v1.Provider/ChangeMachine"
+	Provider_ChangeHost_FullMethodName      = "/weir.v1.Provider/ChangeHost"
+	Provider_Points_FullMethodName          = "/weir.v1.Provider/Points"
+	Provider_NamePoint_FullMethodName       = "/weir.v1.Provider/NamePoint"
+	Provider_DeletePoints_FullMethodName    = "/weir.v1.Provider/DeletePoints"
+	Provider_SetRetention_FullMethodName    = "/weir.v1.Provider/SetRetention"
+	Provider_ReadPoint_FullMethodName       = "/weir.v1.Provider/ReadPoint"
+	Provider_PointExtents_FullMethodName    = "/weir.v1.Provider/PointExtents"
+	Provider_Leaves_FullMethodName          = "/weir.v1.Provider/Leaves"
+	Provider_WaitPoint_FullMethodName       = "/weir.v1.Provider/WaitPoint"
+	Provider_ExplainPoint_FullMethodName    = "/weir.v1.Provider/ExplainPoint"
+	Provider_AddDisk_FullMethodName         = "/weir.v1.Provider/AddDisk"
+	Provider_RemoveDisk_FullMethodName      = "/weir.v1.Provider/RemoveDisk"
+	Provider_Disks_FullMethodName           = "/weir.v1.Provider/Disks"
+	Provider_VerifyDisk_FullMethodName      = "/weir.v1.Provider/VerifyDisk"
+	Provider_Status_FullMethodName          = "/weir.v1.Provider/Status"
+	Provider_Join_FullMethodName            = "/weir.v1.Provider/Join"
+	Provider_Remove_FullMethodName          = "/weir.v1.Provider/Remove"
 )
 
 // ProviderClient is the client API for Provider service.
@@ -58,6 +59,8 @@ type ProviderClient interface {
 	HavePacks(ctx context.Context, in *HavePacksRequest, opts ...grpc.CallOption) (*HavePacksReply, error)
 	// Commit turns an epoch into a recovery point. The request may include packs.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitReply, error)
+	// AdmitConversion asks whether one of the group's next commits may convert more blocks to keyed leaves. It reserves nothing.
+	AdmitConversion(ctx context.Context, in *AdmitConversionRequest, opts ...grpc.CallOption) (*AdmitConversionReply, error)
 	// DeleteGroup permanently deletes a group and all its points. It refuses a group that has a lock, a pin or a standby disk. It is
 	// idempotent.
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupReply, error)
@@ -133,6 +136,16 @@ func (c *providerClient) Commit(ctx context.Context, in *CommitRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CommitReply)
 	err := c.cc.Invoke(ctx, Provider_Commit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *providerClient) AdmitConversion(ctx context.Context, in *AdmitConversionRequest, opts ...grpc.CallOption) (*AdmitConversionReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AdmitConversionReply)
+	err := c.cc.Invoke(ctx, Provider_AdmitConversion_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -341,6 +354,8 @@ type ProviderServer interface {
 	HavePacks(context.Context, *HavePacksRequest) (*HavePacksReply, error)
 	// Commit turns an epoch into a recovery point. The request may include packs.
 	Commit(context.Context, *CommitRequest) (*CommitReply, error)
+	// AdmitConversion asks whether one of the group's next commits may convert more blocks to keyed leaves. It reserves nothing.
+	AdmitConversion(context.Context, *AdmitConversionRequest) (*AdmitConversionReply, error)
 	// DeleteGroup permanently deletes a group and all its points. It refuses a group that has a lock, a pin or a standby disk. It is
 	// idempotent.
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error)
@@ -400,6 +415,9 @@ func (UnimplementedProviderServer) HavePacks(context.Context, *HavePacksRequest)
 }
 func (UnimplementedProviderServer) Commit(context.Context, *CommitRequest) (*CommitReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Commit not implemented")
+}
+func (UnimplementedProviderServer) AdmitConversion(context.Context, *AdmitConversionRequest) (*AdmitConversionReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method AdmitConversion not implemented")
 }
 func (UnimplementedProviderServer) DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method DeleteGroup not implemented")
@@ -529,6 +547,24 @@ func _Provider_Commit_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ProviderServer).Commit(ctx, req.(*CommitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Provider_AdmitConversion_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AdmitConversionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProviderServer).AdmitConversion(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Provider_AdmitConversion_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProviderServer).AdmitConversion(ctx, req.(*AdmitConversionRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -893,6 +929,10 @@ var Provider_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Commit",
 			Handler:    _Provider_Commit_Handler,
+		},
+		{
+			MethodName: "AdmitConversion",
+			Handler:    _Provider_AdmitConversion_Handler,
 		},
 		{
 			MethodName: "DeleteGroup",

@@ -32,6 +32,7 @@ type SignBlocksRequest struct {
 	Leaves        bool                   `protobuf:"varint,5,opt,name=leaves,proto3" json:"leaves,omitempty"`      // return leaves instead of signatures
 	Outline       bool                   `protobuf:"varint,6,opt,name=outline,proto3" json:"outline,omitempty"`    // return outlines; release 0.4.0 ignores it
 	Differing     []byte                 `protobuf:"bytes,7,opt,name=differing,proto3" json:"differing,omitempty"` // if not empty, return details: 2 bytes for each block, with a bit for each grain; release 0.4.0 ignores it
+	Scheme        *LeafScheme            `protobuf:"bytes,8,opt,name=scheme,proto3" json:"scheme,omitempty"`       // of the leaves; its key also seeds the signatures
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,6 +116,13 @@ func (x *SignBlocksRequest) GetDiffering() []byte {
 	return nil
 }
 
+func (x *SignBlocksRequest) GetScheme() *LeafScheme {
+	if x != nil {
+		return x.Scheme
+	}
+	return nil
+}
+
 type SignBlocksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"` // for each block, its signature, leaf, outline or detail
@@ -163,7 +171,7 @@ var File_signatures_proto protoreflect.FileDescriptor
 
 const file_signatures_proto_rawDesc = "" +
 	"\n" +
-	"\x10signatures.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\xc9\x01\n" +
+	"\x10signatures.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\xf6\x01\n" +
 	"\x11SignBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x12\n" +
@@ -171,7 +179,8 @@ const file_signatures_proto_rawDesc = "" +
 	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x16\n" +
 	"\x06leaves\x18\x05 \x01(\bR\x06leaves\x12\x18\n" +
 	"\aoutline\x18\x06 \x01(\bR\aoutline\x12\x1c\n" +
-	"\tdiffering\x18\a \x01(\fR\tdiffering\")\n" +
+	"\tdiffering\x18\a \x01(\fR\tdiffering\x12+\n" +
+	"\x06scheme\x18\b \x01(\v2\x13.weir.v1.LeafSchemeR\x06scheme\")\n" +
 	"\x0fSignBlocksReply\x12\x16\n" +
 	"\x06hashes\x18\x01 \x01(\fR\x06hashes2P\n" +
 	"\n" +
@@ -196,16 +205,18 @@ var file_signatures_proto_goTypes = []any{
 	(*SignBlocksRequest)(nil), // 0: weir.v1.SignBlocksRequest
 	(*SignBlocksReply)(nil),   // 1: weir.v1.SignBlocksReply
 	(*Point)(nil),             // 2: weir.v1.Point
+	(*LeafScheme)(nil),        // 3: weir.v1.LeafScheme
 }
 var file_signatures_proto_depIdxs = []int32{
 	2, // 0: weir.v1.SignBlocksRequest.point:type_name -> weir.v1.Point
-	0, // 1: weir.v1.Signatures.SignBlocks:input_type -> weir.v1.SignBlocksRequest
-	1, // 2: weir.v1.Signatures.SignBlocks:output_type -> weir.v1.SignBlocksReply
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: weir.v1.SignBlocksRequest.scheme:type_name -> weir.v1.LeafScheme
+	0, // 2: weir.v1.Signatures.SignBlocks:input_type -> weir.v1.SignBlocksRequest
+	1, // 3: weir.v1.Signatures.SignBlocks:output_type -> weir.v1.SignBlocksReply
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_signatures_proto_init() }

@@ -49,6 +49,7 @@ func FromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 			BlockSize: uint32(v.BlockSize),
 			StateHash: state[:],
 			Partial:   v.Partial,
+			Scheme:    rpc.FromScheme(v.Scheme),
 		}
 
 		for _, c := range v.Counts {
