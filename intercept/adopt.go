@@ -27,7 +27,7 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 		return c.takeImport(info, spec.Import)
 	}
 	if path == "" {
-		return createBase(c.dir.fs, c.dir.path, info.Number, info.ID, info.Size)
+		return createBase(c.dir, info.Number, info.ID, info.Size)
 	}
 
 	image, err := c.dir.claimImage(info, path)
@@ -121,7 +121,7 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 // table in the group's directory. On failure it closes the image.
 func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string, absent leaf.Default) (*base, error) {
 	raw, leaves := baseNames(dir.path, info.ID)
-	b := &base{number: info.Number, id: info.ID, file: image, path: path}
+	b := &base{number: info.Number, id: info.ID, file: image, path: path, hashings: dir.hashings}
 	err := rememberDevice(dir.fs, path, deviceName(dir.path, info.ID))
 	if err == nil {
 		err = dir.fs.Link(path, raw)

@@ -195,7 +195,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 			}
 
 			v, other = volume(t, g, "v"), volume(t, g, "other")
-			if err := g.ResolveSent(true, nil); err != nil {
+			if err := g.ResolveSent(true, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 		default:
@@ -308,7 +308,7 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 			same(t, what, contentOf(t, v), image)
 			committed := g.Ledger().Sent != nil && g.Ledger().Sent.End == f.end()
 			if g.Ledger().Sent != nil {
-				if err := g.ResolveSent(committed, nil); err != nil {
+				if err := g.ResolveSent(committed, nil, nil); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -354,7 +354,7 @@ func adoptAndSend(g *Group, f *follower, create func() error) (before map[string
 		f.sent = int64(e.End()) << 40
 		p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
 		if err = g.MarkSent(e, p); err == nil {
-			err = g.Committed(e, p, map[ident.VolumeID]leaf.State{})
+			err = g.Committed(e, p, map[ident.VolumeID]leaf.State{}, nil)
 		}
 
 		e.Release()

@@ -28,6 +28,8 @@ type base struct {
 	leafF  vfs.File
 	path   string // path of the adopted image; empty if the file belongs to the group
 
+	hashings *atomic.Pointer[checkpoint.Hashings] // the group's
+
 	size atomic.Int64 // volume size in bytes; 0 if unknown, as for a shadow or a deleted volume
 
 	saved atomic.Pointer[savedBlocks] // set while a restore in place overwrites the file
@@ -60,9 +62,9 @@ func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
 
 // createBase creates the files of a new, zero-filled volume. The files and their directory entries
 // are durable on return.
-func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size int64) (*base, error) {
-	raw, leaves := baseNames(dir, id)
-	b, err := createFiles(fs, dir, raw, leaves, number, id, size, leaf.DefaultZero)
+func createBase(dir *groupDir, number uint32, id ident.VolumeID, size int64) (*base, error) {
+	raw, leaves := baseNames(dir.path, id)
+	b, err := createFiles(dir, raw, leaves, number, id, size, leaf.DefaultZero)
 	if err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
@@ -70,16 +72,16 @@ func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size in
 }
 
 // createFiles creates a sparse file of size bytes and its leaf table.
-func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.VolumeID, size int64, absent leaf.Default) (*base, error) {
-	f, err := fs.Create(raw)
+func createFiles(dir *groupDir, raw, leaves string, number uint32, id ident.VolumeID, size int64, absent leaf.Default) (*base, error) {
+	f, err := dir.fs.Create(raw)
 	if err != nil {
 		return nil, err
 	}
-	b := &base{number: number, id: id, file: f}
+	b := &base{number: number, id: id, file: f, hashings: dir.hashings}
 	if err = f.Truncate(size); err == nil {
 		err = f.Datasync()
 	}
-	return b.addLeaves(fs, dir, raw, leaves, absent, err)
+	return b.addLeaves(dir.fs, dir.path, raw, leaves, absent, err)
 }
 
 // addLeaves creates the leaf table of b. err is the result of creating the data file, whose path is
@@ -105,7 +107,7 @@ func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, absent leaf.Default
 // or 0 if it is deleted. s is the checkpoint. For acceptLoss, see Options.
 func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.VolumeID, size int64, acceptLoss bool) (_ *base, err error) {
 	raw, leaves := baseNames(dir.path, id)
-	b := &base{number: number, id: id}
+	b := &base{number: number, id: id, hashings: dir.hashings}
 	b.size.Store(size)
 	defer func() {
 		if err != nil {

@@ -152,17 +152,22 @@ func (b *base) loadLeaves(entries []leaf.Entry, first int64, at *pastPoint) erro
 func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *partialBlocks) error {
 	for i := range entries {
 		block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-		if skip != nil && skip[i] || entries[i].Matches(leaf.Of(block)) || h.verifies(first+int64(i), block, entries[i]) {
+		if skip != nil && skip[i] || b.matches(entries[i], first+int64(i), block) || h.verifies(b, first+int64(i), block, entries[i]) {
 			continue
 		}
-		return &target.MediumError{
-			Off: (first + int64(i)) * leaf.BlockSize,
-			Len: leaf.BlockSize,
-			Err: fmt.Errorf("%w (base of volume %s)", errLeaf, b.id),
-		}
+		return b.mismatch(first + int64(i))
 	}
 
 	return nil
+}
+
+// mismatch returns the error for a block that does not match its leaf.
+func (b *base) mismatch(block int64) error {
+	return &target.MediumError{
+		Off: block * leaf.BlockSize,
+		Len: leaf.BlockSize,
+		Err: fmt.Errorf("%w (base of volume %s)", errLeaf, b.id),
+	}
 }
 
 // holeMin is the smallest run of zeroes for which a host's read first checks for a hole. A volume

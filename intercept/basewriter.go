@@ -278,7 +278,8 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 
 	zero := true
 	for i := range len(p) / leaf.BlockSize {
-		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
+		block := off/leaf.BlockSize + int64(i)
+		l := b.leafOf(block, p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
 		if slices.Contains(d.bad, block) {
 			l = leaf.Bad
 			d.dir.damage.suspect(b.number, block*leaf.BlockSize, leaf.BlockSize)
@@ -391,7 +392,7 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 		var damage error
 		intact := func() bool {
 			damage = b.readBlocks(data, off)
-			return damage == nil && entry[0].Matches(leaf.Of(data))
+			return damage == nil && b.matches(entry[0], block, data)
 		}
 
 		switch {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
 )
 
@@ -66,6 +67,8 @@ type VolumeSpec struct {
 	Import    *Import // an import of this group to use as the base; Size may then be 0 and Adopt must be empty
 
 	ID ident.VolumeID // an unused ID from ident.NewVolumeID; if zero, one is generated
+
+	scheme *leaf.Scheme // nil: the group's key for all blocks
 }
 
 func (s *VolumeSpec) check() error {
@@ -131,6 +134,9 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 
 	b.size.Store(info.Size)
 	c.bases.put(b)
+	if err := c.initHashing(b, spec.scheme, spec.Import); err != nil {
+		return nil, fmt.Errorf("volume %q: %w", spec.Name, deviceError(err))
+	}
 
 	if c.firstSyncs.find(b.number) != nil { // the checkpoint must list the map and the leaves before the volume exists
 		if err := c.ledger.refresh(); err != nil {

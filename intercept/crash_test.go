@@ -341,7 +341,7 @@ func (s *scenario) commit() error {
 		return err
 	}
 
-	if err := s.group.Committed(e, p, nil); err != nil {
+	if err := s.group.Committed(e, p, nil, nil); err != nil {
 		return err
 	}
 

@@ -396,7 +396,7 @@ func (w *world) commitNext() error {
 		}
 
 		var state leaf.State
-		for i, l := range leavesOf(content) {
+		for i, l := range (leaf.Scheme{}).Append(nil, 0, content) {
 			state = state.Replace(v.ID, uint64(i), 0, l)
 		}
 
@@ -413,7 +413,7 @@ func (w *world) commitNext() error {
 	}
 
 	w.provider = after
-	return w.group.Committed(e, p, states)
+	return w.group.Committed(e, p, states, nil)
 }
 
 // replicate commits everything and lets it be destaged. The provider must then have the content of

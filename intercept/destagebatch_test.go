@@ -55,7 +55,7 @@ func (h *steadyHost) run(t *testing.T, epochs int) {
 		e := next(t, h.g)
 		h.write(t)
 		p := ident.Point{Group: h.g.ID(), Timeline: h.g.Timeline(), End: e.End()}
-		if err := errors.Join(h.g.MarkSent(e, p), h.g.Committed(e, p, nil)); err != nil {
+		if err := errors.Join(h.g.MarkSent(e, p), h.g.Committed(e, p, nil, nil)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait() // the destager sees the commit while the epoch can still be read

@@ -50,7 +50,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	if k > 0 {
 		err = g.MarkSent(e, p)
 		if err == nil {
-			err = g.Committed(e, p, nil)
+			err = g.Committed(e, p, nil, nil)
 		}
 		through = err == nil
 		if err != nil && !errors.Is(err, vfstest.ErrPowerLost) {

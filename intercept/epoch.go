@@ -42,12 +42,13 @@ type Epoch struct {
 type EpochVolume struct {
 	ID        ident.VolumeID
 	Name      string
-	Size      int64 // bytes
-	OldSize   int64 // size at the last committed point; 0 if the volume did not exist
-	BlockSize int   // bytes
-	Created   bool  // it did not exist at the last committed point
-	HasLeaves bool  // the leaves of all blocks are stored, so a LeafView reads hardly any content
-	Partial   bool  // the provider lacks part of the volume even after this epoch; that part reads as zeroes
+	Size      int64       // bytes
+	OldSize   int64       // size at the last committed point; 0 if the volume did not exist
+	BlockSize int         // bytes
+	Created   bool        // it did not exist at the last committed point
+	HasLeaves bool        // the leaves of all blocks are stored, so a LeafView reads hardly any content
+	Partial   bool        // the provider lacks part of the volume even after this epoch; that part reads as zeroes
+	Scheme    leaf.Scheme // as Volume.Scheme
 	Extents   []Extent
 	Old       View  // at the last committed point
 	New       View  // at the end of the epoch
@@ -374,6 +375,10 @@ func (o *outbox) epochVolume(epoch *Epoch, info *checkpoint.Volume) (EpochVolume
 		Partial:   ident.IsIncoming(info.Name) || epoch.partial,
 		Old:       oldView,
 		New:       newView,
+	}
+
+	if stored != nil {
+		volume.Scheme = stored.hashing().Scheme
 	}
 
 	syncPiece := epoch.pieces[info.Number]

@@ -210,7 +210,7 @@ func (b *base) storeMissingLeaves(dir *groupDir, p []byte, first int64) error {
 	var run []leaf.Leaf // leaves of the consecutive blocks that end before i
 	for i := 0; i <= len(entries); i++ {
 		if i < len(entries) && !entries[i].Known && !slices.Contains(bad, i) {
-			run = append(run, leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize]))
+			run = append(run, b.leafOf(first+int64(i), p[i*leaf.BlockSize:(i+1)*leaf.BlockSize]))
 			continue
 		}
 		if len(run) == 0 {

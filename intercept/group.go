@@ -121,7 +121,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.recordMax = min(recordBytesMax, g.batchMax/2/wal.PageBytes*wal.PageBytes)
 	opt, logger := g.opt, g.opt.Logger.With("group", g.id)
 
-	g.ledger = newLedger(g.log, store, state, g.listFiles)
+	g.ledger = newLedger(g.log, store, state, g.dir.hashings, g.listFiles)
 	g.arrivals = newArrivals(opt.FS, g.dir.path, logger)
 	g.merger = &merger{bulkBytes: bulkBytesDefault(), ledger: g.ledger, stacks: g.stacks}
 

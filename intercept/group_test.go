@@ -138,7 +138,7 @@ func commit(t *testing.T, g *Group, e *Epoch) {
 	if err := g.MarkSent(e, p); err != nil {
 		t.Fatal(err)
 	}
-	if err := g.Committed(e, p, nil); err != nil {
+	if err := g.Committed(e, p, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	e.Release()

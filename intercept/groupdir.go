@@ -26,7 +26,8 @@ type groupDir struct {
 	reserveBytes int64     // disk space that volumes must leave free
 	lock         io.Closer // nil after unlock
 	damage       *damageLog
-	localCopy    atomic.Uint32 // the checkpoint's LocalCopy
+	localCopy    atomic.Uint32                        // the checkpoint's LocalCopy
+	hashings     *atomic.Pointer[checkpoint.Hashings] // the checkpoint's
 
 	freeing sync.RWMutex // read-locked once for each unlinked file that is being closed
 }
@@ -49,6 +50,7 @@ func lockGroupDir(dir string, opt Options) (*groupDir, error) {
 		reserveBytes: opt.LeaveBytes,
 		lock:         lock,
 		damage:       newDamageLog(opt.Logger),
+		hashings:     sharedHashings(checkpoint.Hashings{}),
 	}, nil
 }
 

@@ -29,7 +29,8 @@ type Import struct {
 	base        *base // has no number or ID until it is taken
 	raw, leaves string
 	size        int64
-	taken       bool // it has become the base of a volume
+	key         leaf.Key // of its leaves, even if the group gets another one meanwhile
+	taken       bool     // it has become the base of a volume
 }
 
 // NewImport creates a zero-filled import of size bytes. The caller fills it and passes it to
@@ -39,9 +40,9 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 		return nil, fmt.Errorf("import of %d bytes: %w", size, ErrArgument)
 	}
 	stem := filepath.Join(g.dir.path, importPrefix+ident.NewUUID().String())
-	i := &Import{dir: g.dir, raw: stem + rawSuffix, leaves: stem + leafSuffix, size: size}
+	i := &Import{dir: g.dir, raw: stem + rawSuffix, leaves: stem + leafSuffix, size: size, key: g.LeafKey()}
 	var err error
-	if i.base, err = createFiles(g.dir.fs, g.dir.path, i.raw, i.leaves, 0, ident.VolumeID{}, size, leaf.DefaultZero); err != nil {
+	if i.base, err = createFiles(g.dir, i.raw, i.leaves, 0, ident.VolumeID{}, size, leaf.DefaultZero); err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
 	return i, nil
@@ -76,7 +77,7 @@ func (i *Import) storeLeaves(r target.Range, p []byte) (err error) {
 	if from < to && p == nil {
 		err = i.base.leaves.StoreZero(from/leaf.BlockSize, (to-from)/leaf.BlockSize)
 	} else if from < to {
-		err = i.base.leaves.Store(leavesOf(p[from-r.Off:to-r.Off]), from/leaf.BlockSize)
+		err = i.base.leaves.Store(i.key.Scheme().Append(nil, from/leaf.BlockSize, p[from-r.Off:to-r.Off]), from/leaf.BlockSize)
 	}
 
 	for _, edge := range []int64{r.Off, r.End()} {
@@ -100,7 +101,7 @@ func (i *Import) rehash(block int64) error {
 	if err := i.base.readBlocks(p, block*leaf.BlockSize); err != nil {
 		return err
 	}
-	return i.base.leaves.Store([]leaf.Leaf{leaf.Of(p)}, block)
+	return i.base.leaves.Store([]leaf.Leaf{i.key.Of(p)}, block)
 }
 
 // Size returns the size in bytes.

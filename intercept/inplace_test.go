@@ -62,7 +62,7 @@ func newInPlaceCase(t *testing.T, seed uint64) (*inPlaceCase, *vfstest.Mem) {
 	for i, content := range c.contents[1] {
 		v := &later.Volumes[i]
 		v.ID, v.State = c.origins[0].Volumes[i].ID, leaf.State{}
-		for block, l := range leavesOf(content) {
+		for block, l := range (leaf.Scheme{}).Append(nil, 0, content) {
 			v.State = v.State.Replace(v.ID, uint64(block), 0, l)
 		}
 	}

@@ -161,7 +161,7 @@ func (r *Restoring) baseInPlace(number uint32, v *OriginVolume) (b *base, err er
 		err = durable.RereadFile(f.File)
 	} else {
 		f.File, f.original = old.file, old.saved.Load()
-		b = &base{number: number, id: v.ID, file: f, path: old.path}
+		b = &base{number: number, id: v.ID, file: f, path: old.path, hashings: r.dir.hashings}
 		_, leaves := baseNames(r.dir.path, v.ID)
 		if err = b.grow(v.Size); err == nil {
 			err = b.putLeaves(r.dir.fs, leaves, emptyTable(leaf.DefaultZero))

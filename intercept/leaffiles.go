@@ -168,7 +168,7 @@ func (b *base) hashBlocks(leaves []leaf.Leaf, first int64) error {
 	}
 	for i := range leaves {
 		block := p[i*leaf.BlockSize:][:leaf.BlockSize]
-		if leaves[i] = leaf.Of(block); bytes.HasPrefix(block, lostBlock[:512]) { // a volume can end after one sector of a block
+		if leaves[i] = b.leafOf(first+int64(i), block); bytes.HasPrefix(block, lostBlock[:512]) { // a volume can end after one sector of a block
 			leaves[i] = leaf.Bad
 		}
 	}
@@ -216,4 +216,5 @@ func (g *Group) listFiles(s *checkpoint.State) {
 	s.Tables = g.shadows.appendTables(s.Tables)
 	s.Maps = g.firstSyncs.list(s)
 	s.Overwritten = g.bases.overwritten()
+	s.Hashings = s.Hashings.Without(func(volume uint32) bool { return g.bases.get(volume) == nil })
 }

@@ -15,8 +15,9 @@ import (
 type LeafView interface {
 	View
 	DataFrom(off, end int64) int64
-	// Leaves fills dst with the leaves of the blocks from first on. A lost leaf is leaf.Bad.
-	Leaves(dst []leaf.Leaf, first int64) error
+	// Leaves fills dst with the leaves of the blocks from first on. A lost leaf is leaf.Bad. Where
+	// the scheme is not the volume's own, the content is hashed.
+	Leaves(scheme leaf.Scheme, dst []leaf.Leaf, first int64) error
 	// ReadAvailable reads those of the blocks from first on that the gateway or the DiskReader has,
 	// and reports which they are.
 	ReadAvailable(p []byte, first int64) ([]bool, error)
@@ -34,7 +35,7 @@ type DiskReader func(volume ident.VolumeID, p []byte, off int64) error
 // SetDiskReader sets where reads look for content that the group does not keep.
 func (g *Group) SetDiskReader(r DiskReader) { g.content.disks.Store(&r) }
 
-func (v *view) Leaves(dst []leaf.Leaf, first int64) error {
+func (v *view) Leaves(scheme leaf.Scheme, dst []leaf.Leaf, first int64) error {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
 	if v.pin.released {
@@ -42,7 +43,7 @@ func (v *view) Leaves(dst []leaf.Leaf, first int64) error {
 	}
 	clear(dst)
 	return v.eachSent(first, v.blocksWithin(first, len(dst)), func(from, to int) error {
-		return v.pin.content.leaves(v.pin.stack, v.base, dst[from:to], first+int64(from), &v.pin.pastPoint)
+		return v.pin.content.leaves(v.pin.stack, v.base, scheme, dst[from:to], first+int64(from), &v.pin.pastPoint)
 	})
 }
 
@@ -94,8 +95,9 @@ func (v *view) blocksWithin(first int64, n int) int {
 }
 
 // Leaves fills dst with the current leaves of the blocks from first on. A block that must be
-// written again, because its leaf is lost or it is Wanted, gets leaf.Bad.
-func (v *Volume) Leaves(dst []leaf.Leaf, first int64) error {
+// written again, because its leaf is lost or it is Wanted, gets leaf.Bad. Where the scheme is not
+// the volume's own, the content is hashed.
+func (v *Volume) Leaves(scheme leaf.Scheme, dst []leaf.Leaf, first int64) error {
 	g := v.group
 	st := g.stacks.pin()
 	defer g.stacks.unpin(st)
@@ -103,7 +105,7 @@ func (v *Volume) Leaves(dst []leaf.Leaf, first int64) error {
 	if err := v.check(0, 0); err != nil {
 		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
 	}
-	if err := g.content.leaves(st, v.base, dst, first, nil); err != nil {
+	if err := g.content.leaves(st, v.base, scheme, dst, first, nil); err != nil {
 		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
 	}
 
@@ -125,9 +127,9 @@ func leafOrBad(e leaf.Entry) leaf.Leaf {
 }
 
 // leaves is like read for the leaves of whole blocks. It hashes only the blocks that have no stored
-// leaf.
-func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64, at *pastPoint) error {
-	entries, err := b.entriesAt(first, len(dst), at)
+// leaf in the scheme.
+func (c *contentReader) leaves(st *stack, b *base, scheme leaf.Scheme, dst []leaf.Leaf, first int64, at *pastPoint) error {
+	entries, err := b.entriesIn(scheme, first, len(dst), at)
 	if err != nil {
 		return err
 	}
@@ -153,7 +155,7 @@ func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64,
 		off := (first + int64(i)) * leaf.BlockSize
 		p := b.withinSize(block, off)
 		if err := c.read(st, b, p, off, at); err == nil {
-			dst[i] = leaf.Of(p)
+			dst[i] = scheme.Of(first+int64(i), p)
 		} else if !IsUnavailable(err) {
 			return err
 		}
@@ -200,8 +202,8 @@ func (b *base) entriesAt(first int64, n int, at *pastPoint) ([]leaf.Entry, error
 
 // readAvailable implements LeafView.ReadAvailable.
 func (c *contentReader) readAvailable(st *stack, b *base, p []byte, first int64, at *pastPoint) ([]bool, error) {
-	leaves := make([]leaf.Leaf, len(p)/leaf.BlockSize)
-	if err := c.leaves(st, b, leaves, first, at); err != nil {
+	scheme, leaves := b.hashing().Scheme, make([]leaf.Leaf, len(p)/leaf.BlockSize)
+	if err := c.leaves(st, b, scheme, leaves, first, at); err != nil {
 		return nil, err
 	}
 
@@ -216,7 +218,7 @@ func (c *contentReader) readAvailable(st *stack, b *base, p []byte, first int64,
 		if l == 0 {
 			clear(block)
 		}
-		found[i] = l != leaf.Bad && (leaf.Of(block) == l || c.read(st, b, b.withinSize(block, off), off, at) == nil)
+		found[i] = l != leaf.Bad && (scheme.Of(first+int64(i), block) == l || c.read(st, b, b.withinSize(block, off), off, at) == nil)
 	}
 
 	return found, nil

@@ -17,6 +17,7 @@ import (
 type ledger struct {
 	log       *wal.Log
 	listFiles func(*checkpoint.State)
+	hashings  *atomic.Pointer[checkpoint.Hashings] // passes those of the checkpoint to the bases
 
 	updating sync.Mutex // held while the checkpoint is written, which waits without limit in a pair that is on hold
 	store    *checkpoint.Store
@@ -32,8 +33,8 @@ type ledger struct {
 	stalled     atomic.Bool   // see Group.Stalled; not durable
 }
 
-func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State, listFiles func(*checkpoint.State)) *ledger {
-	lg := &ledger{log: log, listFiles: listFiles, store: store, state: state}
+func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State, hashings *atomic.Pointer[checkpoint.Hashings], listFiles func(*checkpoint.State)) *ledger {
+	lg := &ledger{log: log, listFiles: listFiles, hashings: hashings, store: store, state: state}
 	lg.committed.Store(uint64(state.Committed.End))
 	lg.replicating.Store(true)
 	return lg
@@ -44,6 +45,8 @@ type Ledger struct {
 	Committed ident.Point                   // the newest commit; zero if there is none
 	States    map[ident.VolumeID]leaf.State // state hashes of the volumes at Committed
 	Sent      *ident.Point                  // a commit that may have been sent and whose outcome is unknown
+
+	hashings checkpoint.Hashings
 }
 
 // Ledger returns a copy of the group's durable record of its commits.
@@ -53,7 +56,7 @@ func (lg *ledger) read() Ledger {
 	lg.Lock()
 	defer lg.Unlock()
 	s := &lg.state
-	l := Ledger{Committed: s.Committed, States: maps.Clone(s.States)}
+	l := Ledger{Committed: s.Committed, States: maps.Clone(s.States), hashings: s.Hashings}
 	if s.Sent != nil {
 		p := s.Sent.Point
 		l.Sent = &p
@@ -83,7 +86,13 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	lg.listFiles(&s)
 	s.Start.Synced = max(s.Start.Synced, lg.log.Synced())
 
-	if err := lg.store.Write(&s); err != nil {
+	// A change of the leaves goes to both slots before any table uses it, because the loss of one slot
+	// must not lose a key.
+	err := lg.store.Write(&s)
+	if err == nil && !s.Hashings.Equal(lg.state.Hashings) {
+		err = lg.store.Write(&s)
+	}
+	if err != nil {
 		lg.log.Fail(err)
 		return err
 	}
@@ -92,6 +101,7 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	defer lg.Unlock()
 
 	lg.state = s
+	lg.hashings.Store(new(s.Hashings))
 	lg.baseEnd.Store(uint64(s.Start.Seq - 1))
 	lg.committed.Store(uint64(s.Committed.End)) // before sentEnd: see ends
 

@@ -58,7 +58,7 @@ func wantNextAfter(t *testing.T, g *Group, p ident.Point) {
 func TestMergeSparesWhatWasSentMeanwhile(t *testing.T) {
 	g, p := leftInDoubt(t)
 	mergeOn(g)
-	if err := g.ResolveSent(true, nil); err != nil {
+	if err := g.ResolveSent(true, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	wantNextAfter(t, g, p)

@@ -129,12 +129,14 @@ func (v *Volume) ReadKept(p []byte, off int64) error {
 // nothing is replicated. off must be at a block boundary. The blocks are durable after
 // SyncRefilled.
 func (v *Volume) Refill(p []byte, off int64) error {
-	b, leaves := v.base, leavesOf(p)
-	entries := make([]leaf.Entry, len(leaves))
+	b := v.base
 	b.writing.Lock()
 	defer b.writing.Unlock()
 
-	if err := b.leaves.Load(entries, off/leaf.BlockSize); err != nil {
+	scheme := v.Scheme()
+	leaves := scheme.Append(nil, off/leaf.BlockSize, p)
+	entries, err := b.entriesIn(scheme, off/leaf.BlockSize, len(leaves), nil)
+	if err != nil {
 		return err
 	}
 

@@ -49,26 +49,48 @@ func (b *base) replaceLostLeaves(dir *groupDir) error {
 }
 
 // LeavesLost reports whether the volume is known to need RestoreLeaves.
-func (v *Volume) LeavesLost() bool { return v.base.leavesLost.Load() }
+func (v *Volume) LeavesLost() bool { return v.base.leavesLost.Load() || v.needsProviderLeaves() }
 
-// RestoreLeaves replaces lost leaves with those that fetch returns for the committed point. It
-// returns ErrBusy if the base is ahead of that point.
-func (v *Volume) RestoreLeaves(point ident.Point, fetch func(first, count int64) ([]leaf.Leaf, error)) error {
+// needsProviderLeaves reports whether the volume has stale leaves that it cannot compute again.
+func (v *Volume) needsProviderLeaves() bool {
+	return v.group.dir.lacksContent() && !v.base.hashing().Stale.Empty()
+}
+
+// LeafFetcher returns leaves of a volume at a committed point.
+type LeafFetcher func(scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error)
+
+// RestoreLeaves replaces lost and stale leaves with those that fetch returns for the committed
+// point. It returns ErrBusy if the base is ahead of that point.
+func (v *Volume) RestoreLeaves(point ident.Point, fetch LeafFetcher) error {
+	h, end := v.base.hashing(), alignUp(v.Size())/leaf.BlockSize
+	if err := v.replaceLeaves(point, h.Scheme, leaf.Span{To: end}, leaf.Entry.Bad, fetch); err != nil {
+		return err
+	}
+
+	v.base.leavesLost.Store(false)
+	if h.Stale.Empty() {
+		return nil
+	}
+
+	stale := leaf.Span{From: h.Stale.From, To: min(h.Stale.To, end)}
+	if err := v.replaceLeaves(point, h.Scheme, stale, hashesData, fetch); err != nil {
+		return err
+	}
+	return v.recordRehashed(h, h.Stale.To)
+}
+
+// replaceLeaves fetches the leaves of those blocks whose entries are outdated.
+func (v *Volume) replaceLeaves(point ident.Point, scheme leaf.Scheme, blocks leaf.Span, outdated func(leaf.Entry) bool, fetch LeafFetcher) error {
 	const batch = 1 << 14
-	for first, end := int64(0), alignUp(v.Size())/leaf.BlockSize; ; first += batch {
+	for first := blocks.From; ; first += batch {
 		var err error
-		if first, err = v.base.leaves.Find(first, end, leaf.Entry.Bad); err != nil {
+		if first, err = v.base.leaves.Find(first, blocks.To, outdated); err != nil || first >= blocks.To {
 			return err
 		}
 
-		if first >= end {
-			v.base.leavesLost.Store(false)
-			return nil
-		}
-
-		good, err := fetch(first, min(batch, end-first))
+		good, err := fetch(scheme, first, min(batch, blocks.To-first))
 		if err == nil {
-			err = v.replaceBadLeaves(point, good, first)
+			err = v.storeFetched(point, scheme, good, first, outdated)
 		}
 		if err != nil {
 			return err
@@ -76,13 +98,13 @@ func (v *Volume) RestoreLeaves(point ident.Point, fetch func(first, count int64)
 	}
 }
 
-// replaceBadLeaves does not sync the table. After a crash, the leaves are at worst lost again.
-func (v *Volume) replaceBadLeaves(point ident.Point, good []leaf.Leaf, first int64) error {
+// storeFetched does not sync the table. After a crash, the leaves are at worst lost again.
+func (v *Volume) storeFetched(point ident.Point, scheme leaf.Scheme, good []leaf.Leaf, first int64, outdated func(leaf.Entry) bool) error {
 	g := v.group
 	g.destager.working.Lock()
 	defer g.destager.working.Unlock()
 
-	if l := g.Ledger(); l.Committed != point || l.Staged() || ident.Seq(g.ledger.baseEnd.Load()) > point.End {
+	if l := g.Ledger(); l.Committed != point || l.SchemeOf(v) != scheme || l.Staged() || ident.Seq(g.ledger.baseEnd.Load()) > point.End {
 		return fmt.Errorf("restoring the leaves of volume %q: %w", v.name, ErrBusy)
 	}
 
@@ -94,7 +116,7 @@ func (v *Volume) replaceBadLeaves(point ident.Point, good []leaf.Leaf, first int
 	var blocks []int64
 	var leaves []leaf.Leaf
 	for i, e := range entries {
-		if e.Bad() {
+		if outdated(e) {
 			blocks, leaves = append(blocks, first+int64(i)), append(leaves, good[i])
 		}
 	}

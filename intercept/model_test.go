@@ -300,7 +300,7 @@ func (m *model) finish(e *Epoch, back bool) {
 	m.points[e.End()] = got
 	p := ident.Point{Group: m.group.ID(), Timeline: m.group.Timeline(), End: e.End()}
 	m.check(m.group.MarkSent(e, p))
-	m.check(m.group.Committed(e, p, nil))
+	m.check(m.group.Committed(e, p, nil, nil))
 	e.Release()
 }
 

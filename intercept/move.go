@@ -108,6 +108,7 @@ func (m *move) prepare(ctx context.Context) error {
 		Name:      hiddenName(ident.IncomingPrefix, m.id, v.name),
 		Size:      v.Size(),
 		BlockSize: v.blockSize,
+		scheme:    new(v.Scheme()), // the provider finds the blocks that it already stores by their leaves
 	}
 
 	if len(spec.Name) > checkpoint.NameBytesMax {

@@ -69,7 +69,7 @@ func (s *site) replicate() {
 					return
 				}
 				p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End(), Digest: ident.Digest{1}}
-				if g.MarkSent(e, p) != nil || s.take(i, e) != nil || g.Committed(e, p, nil) != nil {
+				if g.MarkSent(e, p) != nil || s.take(i, e) != nil || g.Committed(e, p, nil, nil) != nil {
 					g.MarkUnresolved(e)
 					return
 				}

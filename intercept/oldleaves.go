@@ -34,8 +34,8 @@ func (o *OldLeaves) Load() error {
 	return err
 }
 
-// Leaves is like Volume.Leaves.
-func (o *OldLeaves) Leaves(dst []leaf.Leaf, first int64) error {
+// Leaves is like Volume.Leaves, but returns the stored leaves whatever their scheme is.
+func (o *OldLeaves) Leaves(_ leaf.Scheme, dst []leaf.Leaf, first int64) error {
 	entries := make([]leaf.Entry, len(dst))
 	err := o.table.Load(entries, first)
 	for i, e := range entries {

@@ -139,6 +139,7 @@ func (g *Group) open() error {
 	}
 
 	f.localCopy.Store(uint32(state.LocalCopy))
+	f.hashings.Store(new(state.Hashings))
 	if store.FromBackup() {
 		f.damage.repaired(filepath.Join(f.path, checkpoint.FileName), "it was restored from "+checkpoint.BackupName+", and no data was lost")
 	}

@@ -84,7 +84,7 @@ func applyEpoch(e *Epoch, before contents, mayLack bool) (contents, error) {
 
 func checkView(v View, want []byte, mayLack bool) error {
 	leaves := make([]leaf.Leaf, alignUp(int64(len(want)))/leaf.BlockSize)
-	if err := v.(LeafView).Leaves(leaves, 0); err != nil {
+	if err := v.(LeafView).Leaves(leaf.Scheme{}, leaves, 0); err != nil {
 		return err
 	}
 
@@ -197,7 +197,7 @@ func (s *scenario) deliver(g *Group, e *Epoch, known bool) error {
 	if err := g.MarkSent(e, p); err != nil {
 		return err
 	}
-	return g.Committed(e, p, nil)
+	return g.Committed(e, p, nil, nil)
 }
 
 // checkPoint compares the complete volumes of a point with the first writes of the history.
@@ -224,7 +224,7 @@ func (s *scenario) catchUp(g *Group, what string) {
 	t.Helper()
 
 	if g.Ledger().Sent != nil {
-		if err := g.ResolveSent(s.rng.IntN(2) == 0, nil); err != nil {
+		if err := g.ResolveSent(s.rng.IntN(2) == 0, nil, nil); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}

@@ -114,20 +114,20 @@ func (o *outbox) checkHanded(e *Epoch) error {
 	return nil
 }
 
-// Committed durably records that e is committed as the point p, with the given state hashes of the
-// volumes. The next epoch may then be taken. e is destaged after it is released.
-func (g *Group) Committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State) error {
-	return g.outbox.committed(e, p, states)
+// Committed durably records that e is committed as the point p, with the given state hashes and
+// leaf schemes of the volumes. The next epoch may then be taken. e is destaged after it is released.
+func (g *Group) Committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State, schemes map[ident.VolumeID]leaf.Scheme) error {
+	return g.outbox.committed(e, p, states, schemes)
 }
 
-func (o *outbox) committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State) error {
+func (o *outbox) committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State, schemes map[ident.VolumeID]leaf.Scheme) error {
 	if err := o.checkHanded(e); err != nil {
 		return err
 	}
 	if p.End != e.End() {
 		return fmt.Errorf("point ends at %d, epoch at %d: %w", p.End, e.End(), ErrArgument)
 	}
-	if err := o.record(p, states); err != nil {
+	if err := o.record(p, states, schemes); err != nil {
 		return err
 	}
 
@@ -142,9 +142,10 @@ func (o *outbox) committed(e *Epoch, p ident.Point, states map[ident.VolumeID]le
 }
 
 // record records p as the newest commit.
-func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) error {
+func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State, schemes map[ident.VolumeID]leaf.Scheme) error {
 	err := o.ledger.update(func(s *checkpoint.State) {
 		s.Committed, s.States, s.Sent = p, maps.Clone(states), nil
+		s.Hashings = o.bases.withSchemes(s.Hashings, schemes)
 		s.Shadows = slices.DeleteFunc(s.Shadows, func(h checkpoint.Shadow) bool { return h.End < p.End })
 	})
 	if err != nil {
@@ -194,18 +195,18 @@ func (o *outbox) leave(e *Epoch) {
 }
 
 // ResolveSent durably records whether Ledger().Sent was committed and, if so, with which state
-// hashes. It returns ErrArgument if no commit is in doubt.
-func (g *Group) ResolveSent(committed bool, states map[ident.VolumeID]leaf.State) error {
-	return g.outbox.resolveSent(committed, states)
+// hashes and leaf schemes. It returns ErrArgument if no commit is in doubt.
+func (g *Group) ResolveSent(committed bool, states map[ident.VolumeID]leaf.State, schemes map[ident.VolumeID]leaf.Scheme) error {
+	return g.outbox.resolveSent(committed, states, schemes)
 }
 
-func (o *outbox) resolveSent(committed bool, states map[ident.VolumeID]leaf.State) error {
+func (o *outbox) resolveSent(committed bool, states map[ident.VolumeID]leaf.State, schemes map[ident.VolumeID]leaf.Scheme) error {
 	sent := o.ledger.read().Sent
 	if sent == nil {
 		return fmt.Errorf("nothing was sent: %w", ErrArgument)
 	}
 	if committed {
-		return o.record(*sent, states)
+		return o.record(*sent, states, schemes)
 	}
 	return o.ledger.update(func(s *checkpoint.State) { s.Sent = nil })
 }

@@ -39,7 +39,7 @@ func (b *base) repairFromPartner(off int64, n int) bool {
 
 	for i, e := range entries {
 		block, at := theirs[i*leaf.BlockSize:][:leaf.BlockSize], (first+int64(i))*leaf.BlockSize
-		if !e.Known || !e.Matches(leaf.Of(block)) || b.readBlocks(ours, at) == nil && e.Matches(leaf.Of(ours)) {
+		if !e.Known || !b.matches(e, first+int64(i), block) || b.readBlocks(ours, at) == nil && b.matches(e, first+int64(i), ours) {
 			continue
 		}
 		if size := b.size.Load(); size > at {

@@ -30,7 +30,7 @@ type partialBlocks struct {
 
 // verifies reports whether a block that does not match e is in h and matches its future leaf once
 // the layer's writes are applied to data. h may be nil.
-func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
+func (h *partialBlocks) verifies(b *base, block int64, data []byte, e leaf.Entry) bool {
 	if h == nil || e.Bad() {
 		return false
 	}
@@ -48,7 +48,7 @@ func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 		}
 	}
 
-	return leaf.Of(p) == h.blocks[i].leaf
+	return b.hasLeaf(h.blocks[i].leaf, block, p)
 }
 
 // prepareRedo finds the blocks that l overwrites in part and durably stores their future leaves.
@@ -70,7 +70,7 @@ func (d *baseWriter) prepareRedo(l *layer) error {
 				return false
 			}
 
-			x := redoBlock{number: info.Number, block: block, leaf: leaf.Of(p)}
+			x := redoBlock{number: info.Number, block: block, leaf: b.leafOf(block, p)}
 			if len(d.bad) > 0 {
 				x.leaf = leaf.Bad
 			}
@@ -211,7 +211,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	if err := b.leaves.Load(entry[:], x.block); err != nil {
 		return false, err
 	}
-	if entry[0].Bad() || entry[0].Matches(leaf.Of(p)) {
+	if entry[0].Bad() || b.matches(entry[0], x.block, p) {
 		return false, nil
 	}
 
@@ -226,8 +226,8 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 		}
 	}
 
-	after := leaf.Of(p)
-	if after != x.leaf {
+	after := b.leafOf(x.block, p)
+	if !b.hasLeaf(x.leaf, x.block, p) {
 		d.logger.Error("a block of the base was only partly written; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off)
 		after = leaf.Bad
 	} else if err := b.redoWrite(p[:end-off], off); err != nil {

@@ -69,8 +69,8 @@ func (p InPlace) BeginRestore(ctx context.Context, dir string, opt Options, o Or
 	return r, nil
 }
 
-// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes or
-// sizes. In that case, call BeginRestore again, which reuses the existing content.
+// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes,
+// sizes or leaf schemes. In that case, call BeginRestore again, which reuses the existing content.
 func (r *Restoring) Retarget(o Origin) error {
 	if o.Point.IsZero() || o.Point.Group != r.origin.Point.Group {
 		return fmt.Errorf("point %s: %w", o.Point, ErrArgument)
@@ -107,7 +107,7 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 		if _, err := b.file.ReadAt(p, off); err != nil {
 			return nil, fmt.Errorf("base at %d: %w", off, err)
 		}
-		out[i] = leaf.Of(p)
+		out[i] = b.leafOf(first+int64(i), p)
 	}
 
 	return out, nil
@@ -147,7 +147,7 @@ func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) 
 	if err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
-	b := &base{number: number, id: v.ID, file: f}
+	b := &base{number: number, id: v.ID, file: f, hashings: r.dir.hashings}
 	if b, err = b.addLeaves(fs, dir, raw, leaves, leaf.DefaultZero, f.Truncate(v.Size)); err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
@@ -174,7 +174,7 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 		off = max(off, data/leaf.BlockSize*leaf.BlockSize)
 		p := buf[:min(int64(len(buf)), v.size-off)]
 		_, err = v.base.file.ReadAt(p, off)
-		leaves := leavesOf(p)
+		leaves := v.base.leavesOf(p, off)
 		if unreadable(err) { // the range is fetched, and writing it replaces a bad sector
 			leaves = slices.Repeat([]leaf.Leaf{leaf.Bad}, len(leaves))
 		} else if err != nil {
@@ -195,15 +195,6 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 
 	looked(v.size)
 	return nil
-}
-
-// leavesOf returns the leaves of the blocks in p. The last block may be short.
-func leavesOf(p []byte) []leaf.Leaf {
-	out := make([]leaf.Leaf, 0, (len(p)+leaf.BlockSize-1)/leaf.BlockSize)
-	for ; len(p) > 0; p = p[min(leaf.BlockSize, len(p)):] {
-		out = append(out, leaf.Of(p[:min(leaf.BlockSize, len(p))]))
-	}
-	return out
 }
 
 func rawName(dir string, v ident.VolumeID) string {

@@ -158,7 +158,7 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 		if err := b.repairFileLocked(content[:min(leaf.BlockSize, to-off)], off); err != nil {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
-		blocks, leaves = append(blocks, off/leaf.BlockSize), append(leaves, leaf.Of(content))
+		blocks, leaves = append(blocks, off/leaf.BlockSize), append(leaves, b.leafOf(off/leaf.BlockSize, content))
 	}
 
 	if len(blocks) == 0 {
@@ -226,11 +226,11 @@ func (v *Volume) mayRestoreLocked(off int64, content []byte, point ident.Point, 
 	switch {
 	case err != nil && !unreadable(err):
 		return false, err
-	case err == nil && entry[0].Matches(leaf.Of(have)): // the damage is in the log
+	case err == nil && b.matches(entry[0], off/leaf.BlockSize, have): // the damage is in the log
 		return false, nil
 	case foreign && save == nil && !bytes.HasPrefix(have, lostBlock[:512]):
 		return false, nil
-	case entry[0].Known && entry[0].Matches(leaf.Of(content)):
+	case entry[0].Known && b.matches(entry[0], off/leaf.BlockSize, content):
 	case v.inLog(off):
 		return false, nil
 	case !entry[0].Bad() && poison.Check(v.id, content, off) != nil: // what is left of the block is better than nothing

@@ -143,7 +143,7 @@ func (s *scenario) takeOver(what string) {
 
 	if ledger.Sent != nil {
 		committed := s.rng.IntN(2) == 0
-		if err := g.ResolveSent(committed, nil); err != nil {
+		if err := g.ResolveSent(committed, nil, nil); err != nil {
 			t.Fatalf("%s: started again: %v", what, err)
 		}
 		s.committed = g.Ledger().Committed

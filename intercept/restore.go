@@ -30,6 +30,7 @@ type OriginVolume struct {
 	Size      int64          `json:"size"`       // bytes
 	BlockSize int            `json:"block_size"` // bytes
 	State     leaf.State     `json:"state"`
+	Scheme    leaf.Scheme    `json:"scheme,omitzero"` // of State, and of the leaves that a Restoring takes and returns
 }
 
 // Restoring is a group directory that is being filled from an Origin. It does not become a group
@@ -123,6 +124,12 @@ func (r *Restoring) begin() error {
 		return err
 	}
 
+	for _, v := range r.origin.Volumes {
+		if !v.Scheme.Key.IsZero() {
+			r.dir.hashings.Store(new(checkpoint.NewHashings(v.Scheme.Key)))
+		}
+	}
+
 	open := r.base
 	if r.inPlace.Over != nil {
 		open = r.baseInPlace
@@ -133,6 +140,7 @@ func (r *Restoring) begin() error {
 		if err := spec.check(); err != nil {
 			return err
 		}
+		r.setHashing(uint32(i), checkpoint.Hashing{Scheme: v.Scheme})
 		b, err := open(uint32(i), &v)
 		if err != nil {
 			return fmt.Errorf("volume %q: %w", v.Name, err)
@@ -143,13 +151,17 @@ func (r *Restoring) begin() error {
 	return nil
 }
 
+func (r *Restoring) setHashing(volume uint32, h checkpoint.Hashing) {
+	r.dir.hashings.Store(new(r.dir.hashings.Load().With(volume, h)))
+}
+
 // base returns the base of a volume: a leftover file, a new empty file or an adopted image.
 func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 	if r.leftovers[rawName(r.dir.path, v.ID)] {
 		return r.openLeftover(number, v)
 	}
 	if r.images == nil {
-		return createBase(r.dir.fs, r.dir.path, number, v.ID, v.Size)
+		return createBase(r.dir, number, v.ID, v.Size)
 	}
 
 	path := r.images[v.ID].Path
@@ -193,7 +205,7 @@ func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	if off < 0 || off%leaf.BlockSize != 0 || off+int64(len(p)) > v.size || len(p)%leaf.BlockSize != 0 && off+int64(len(p)) != v.size {
 		return fmt.Errorf("filling [%d, %d) of a volume of %d bytes: %w", off, off+int64(len(p)), v.size, ErrArgument)
 	}
-	return r.store(volume, p, off, leavesOf(p))
+	return r.store(volume, p, off, v.base.leavesOf(p, off))
 }
 
 // StoreLeaves stands in for WriteAt for the blocks from off on, and stores no content. Unless the
@@ -337,6 +349,7 @@ func (r *Restoring) createGroup() error {
 		Committed:    r.origin.Point,
 		States:       make(map[ident.VolumeID]leaf.State),
 		LocalCopy:    r.localCopy,
+		Hashings:     *r.dir.hashings.Load(),
 	}
 
 	for i, v := range r.origin.Volumes {

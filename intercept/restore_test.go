@@ -164,7 +164,7 @@ func TestRestoreOnUnwrittenImage(t *testing.T) {
 	restoreWith := func(content []byte) error {
 		r, err := BeginRestoreOn(dir, testOptions(), o, map[ident.VolumeID]Image{o.Volumes[0].ID: {Path: path, Unwritten: true}})
 		noError(t, err)
-		noError(t, r.StoreLeaves(0, 0, leavesOf(content)))
+		noError(t, r.StoreLeaves(0, 0, leaf.Scheme{}.Append(nil, 0, content)))
 		return r.Finish()
 	}
 

@@ -91,7 +91,7 @@ func TestViewsWhileDestaging(t *testing.T) {
 
 	one := next(t, g)
 	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: one.End()}
-	if err := errors.Join(g.MarkSent(one, p), g.Committed(one, p, nil)); err != nil {
+	if err := errors.Join(g.MarkSent(one, p), g.Committed(one, p, nil, nil)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -261,7 +261,7 @@ func TestSentSurvivesRestart(t *testing.T) {
 		}
 
 		states := map[ident.VolumeID]leaf.State{g.Volumes()[0].ID(): {Lo: 5}}
-		if err := g.ResolveSent(committed, states); err != nil {
+		if err := g.ResolveSent(committed, states, nil); err != nil {
 			t.Fatal(err)
 		}
 
@@ -280,7 +280,7 @@ func TestSentSurvivesRestart(t *testing.T) {
 		}
 
 		commit(t, g, e)
-		if err := g.ResolveSent(true, nil); !errors.Is(err, ErrArgument) {
+		if err := g.ResolveSent(true, nil, nil); !errors.Is(err, ErrArgument) {
 			t.Fatalf("resolving nothing: %v", err)
 		}
 
@@ -693,7 +693,7 @@ func TestOverflow(t *testing.T) {
 
 			v = volume(t, g, "v")
 			same(t, "volume after a restart", contentOf(t, v), now)
-			if err := g.ResolveSent(true, nil); err != nil {
+			if err := g.ResolveSent(true, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -66,7 +66,7 @@ func (s *shadow) create(dir *groupDir, info *checkpoint.Volume) (*base, error) {
 
 	raw, leaves := shadowNames(dir.path, s.id, info.ID)
 	_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves)
-	b, err := createFiles(dir.fs, dir.path, raw, leaves, info.Number, info.ID, info.Size, leaf.DefaultUnknown)
+	b, err := createFiles(dir, raw, leaves, info.Number, info.ID, info.Size, leaf.DefaultUnknown)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volu
 	}
 
 	raw, leaves := shadowNames(dir.path, s.id, info.ID)
-	b := &base{number: info.Number, id: info.ID}
+	b := &base{number: info.Number, id: info.ID, hashings: dir.hashings}
 	err := b.openLeaves(dir, leaves, mark, st.Unlisted)
 	if st.Unlisted && errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -149,13 +149,13 @@ func (s *shadow) readRunOnce(b *base, p []byte, first int64, entries []leaf.Entr
 
 	for i, e := range entries {
 		at := i * leaf.BlockSize
-		found := leaf.Of(p[at : at+leaf.BlockSize])
-		if e.Matches(found) {
+		block := p[at : at+leaf.BlockSize]
+		if b.matches(e, first+int64(i), block) {
 			continue
 		}
 
 		reason := errLeaf
-		if found == 0 && b.leaves.Default() != leaf.DefaultBad {
+		if leaf.IsZero(block) && b.leaves.Default() != leaf.DefaultBad {
 			reason = ErrGivenUp
 		}
 

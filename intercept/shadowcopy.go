@@ -284,8 +284,8 @@ func (d *baseWriter) readOld(sv *shadowCopy, r oldRun) ([]byte, error) {
 
 	for i, want := range r.want {
 		number, block := r.first+int64(i), p[i*leaf.BlockSize:][:leaf.BlockSize]
-		l := leaf.Of(block)
-		if !want.Matches(l) || slices.Contains(badSectors, i) {
+		l := sv.from.leafOf(number, block)
+		if intact := want.Matches(l) || sv.from.matches(want, number, block); !intact || slices.Contains(badSectors, i) {
 			if l, err = d.replaceOld(sv, block, number, want); err != nil {
 				return nil, err
 			}
@@ -314,9 +314,9 @@ func (d *baseWriter) replaceOld(sv *shadowCopy, block []byte, number int64, want
 		return leafOrBad(want), nil
 	}
 
-	repaired := sv.from.repairFromPartner(off, len(block)) && sv.from.readBlocks(block, off) == nil && want.Matches(leaf.Of(block))
+	repaired := sv.from.repairFromPartner(off, len(block)) && sv.from.readBlocks(block, off) == nil && sv.from.matches(want, number, block)
 	if repaired {
-		return leaf.Of(block), nil
+		return sv.from.leafOf(number, block), nil
 	}
 
 	onlyPartnerHasIt := !sv.committed && !want.Bad()

@@ -68,7 +68,7 @@ func (run shadowRun) isDamaged(i int, use purpose, buf []byte) bool {
 	if readFull(run.file.file, buf, off) != nil {
 		return true
 	}
-	if entry.Matches(leaf.Of(buf)) {
+	if run.file.matches(entry, off/leaf.BlockSize, buf) {
 		return false
 	}
 	if !leaf.IsZero(buf) || use == forSnapshot {

@@ -34,6 +34,10 @@ func (v *Volume) CheckState(ctx context.Context) error {
 		return fmt.Errorf("volume %q: %w", v.name, ErrRoundOpen)
 	}
 
+	if v.needsProviderLeaves() {
+		return fmt.Errorf("the leaves of volume %q are being converted: %w", v.name, ErrBusy)
+	}
+
 	at, want, err := v.pinCommitted()
 	if at == nil {
 		return err
@@ -45,7 +49,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 	var leaves [stepBlocks]leaf.Leaf
 	var lost error
 	buf := make([]byte, leaf.BlockSize)
-	poisoned := poison.BlockLeaf(v.id)
+	poisoned := []leaf.Leaf{poison.BlockLeaf(v.id, leaf.Key{}), poison.BlockLeaf(v.id, want.scheme.Key)}
 	for off := at.DataFrom(0, at.size); off < at.size; off = at.DataFrom(off, at.size) {
 		if used, budget := v.group.log.Used(); used > budget/2 { // the pinned point keeps the log from being freed
 			return fmt.Errorf("volume %q: hosts write too much for a check of its state hash: %w", v.name, ErrBusy)
@@ -53,7 +57,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 
 		first := off / leaf.BlockSize
 		run := leaves[:min(stepBlocks, alignUp(at.size)/leaf.BlockSize-first)]
-		missing, err := at.storedLeaves(run, first)
+		missing, err := at.storedLeaves(want.scheme, run, first)
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
@@ -61,7 +65,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 		suspects, _ := v.group.dir.damage.ranges(v.number, first*leaf.BlockSize, (first+int64(len(run)))*leaf.BlockSize, len(run))
 		for i, l := range run {
 			off := (first + int64(i)) * leaf.BlockSize
-			if !missing[i] && l != poisoned && !slices.ContainsFunc(suspects, func(r target.Range) bool { return r.Off <= off && off < r.End() }) {
+			if !missing[i] && !slices.Contains(poisoned, l) && !slices.ContainsFunc(suspects, func(r target.Range) bool { return r.Off <= off && off < r.End() }) {
 				continue
 			}
 
@@ -74,7 +78,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 				return err
 			}
 
-			if run[i] = leaf.Of(buf); lost == nil && poison.Check(v.id, buf, off) != nil {
+			if run[i] = want.scheme.Of(first+int64(i), buf); lost == nil && poison.Check(v.id, buf, off) != nil {
 				lost = v.stillLost(off)
 			}
 		}
@@ -102,8 +106,32 @@ func (v *Volume) stillLost(off int64) error {
 
 // committedState is the state hash of a volume at a point.
 type committedState struct {
-	point ident.Point
-	state leaf.State
+	point  ident.Point
+	state  leaf.State
+	scheme leaf.Scheme
+}
+
+// ReadCommitted calls read with the volume at the last committed point, and with that point. It
+// returns ErrBusy if the point lacks a part of the volume. The log is not freed meanwhile, so read
+// should be short.
+func (v *Volume) ReadCommitted(read func(view LeafView, point ident.Point) error) error {
+	if err := v.check(0, 0); err != nil {
+		return err
+	}
+
+	notReplicated := fmt.Errorf("volume %q is not completely replicated: %w", v.name, ErrBusy)
+	if _, partial := v.FirstSync(); partial {
+		return notReplicated
+	}
+
+	at, committed, err := v.pinCommitted()
+	if at == nil {
+		return cmp.Or(err, notReplicated)
+	}
+
+	defer v.group.shadows.prune()
+	defer at.pin.release()
+	return read(at, committed.point)
 }
 
 // pinCommitted returns a view of the volume at the last committed point, or nil if that has no
@@ -117,7 +145,7 @@ func (v *Volume) pinCommitted() (*view, committedState, error) {
 			return nil, committedState{}, nil
 		}
 		if at, current, err := v.pinIfCommitted(ledger.Committed.End); current {
-			return at, committedState{ledger.Committed, state}, err
+			return at, committedState{ledger.Committed, state, ledger.SchemeOf(v)}, err
 		}
 	}
 }
@@ -140,12 +168,12 @@ func (v *Volume) pinIfCommitted(end ident.Seq) (at *view, current bool, err erro
 
 // storedLeaves fills leaves from the base's table, starting at block first. missing marks the
 // blocks for which the table does not have the leaf at the view's point.
-func (v *view) storedLeaves(leaves []leaf.Leaf, first int64) (missing []bool, err error) {
+func (v *view) storedLeaves(scheme leaf.Scheme, leaves []leaf.Leaf, first int64) (missing []bool, err error) {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
 
-	entries := make([]leaf.Entry, len(leaves))
-	if err := v.base.leaves.Load(entries, first); err != nil {
+	entries, err := v.base.entriesIn(scheme, first, len(leaves), nil)
+	if err != nil {
 		return nil, err
 	}
 

@@ -70,7 +70,8 @@ func (r *Restoring) addStaying(ctx context.Context, v *Volume, name string) erro
 	}
 
 	file := &inPlaceFile{File: old.file, fs: r.dir.fs, original: old.saved.Load()}
-	b := &base{number: number, id: v.id, file: file, path: old.path}
+	b := &base{number: number, id: v.id, file: file, path: old.path, hashings: r.dir.hashings}
+	r.setHashing(number, old.hashing())
 	sum, err := r.fillStaying(ctx, b, v)
 	if err != nil {
 		b.close()
@@ -147,7 +148,7 @@ func (v *Volume) blocksInLog() (blocks ranges.Set) {
 func (b *base) copyFrom(v *Volume, off, n int64) error {
 	p := make([]byte, n)
 	err := v.read(p, off)
-	leaves := leavesOf(p)
+	leaves := b.leavesOf(p, off)
 	switch {
 	case isDamage(err) && n > leaf.BlockSize:
 		half := int64(len(leaves)/2) * leaf.BlockSize

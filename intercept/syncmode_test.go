@@ -24,7 +24,7 @@ func commitOne(t *testing.T, g *Group) {
 	}
 
 	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
-	if err := g.Committed(e, p, nil); err != nil {
+	if err := g.Committed(e, p, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 

@@ -55,6 +55,12 @@ func (s *State) dump(w io.Writer) {
 		v := &s.Volumes[i]
 		fmt.Fprintf(w, "  volume %d %q: %s, %d bytes in blocks of %d, state %s\n", v.Number, v.Name, v.ID, v.Size,
 			v.BlockSize, s.States[v.ID])
+
+		if h := s.Hashings.Of(v.Number); !h.Stale.Empty() {
+			fmt.Fprintf(w, "    leaves with %s; those of blocks %d to %d may be stale\n", h.Scheme, h.Stale.From, h.Stale.To-1)
+		} else if s.Hashings.keyed() {
+			fmt.Fprintf(w, "    leaves with %s\n", h.Scheme)
+		}
 	}
 
 	for _, t := range s.Tables {

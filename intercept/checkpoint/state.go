@@ -22,6 +22,10 @@ const VersionWithoutCopy = 3
 // bases for the group's content.
 const VersionOverwritten = 4
 
+// VersionKeyed replaces the other versions in the slots of a group that has a leaf key. The state
+// then ends with its Hashings, and the header has State.Overwritten.
+const VersionKeyed = 5
+
 // LocalCopy says which content the bases of a group hold.
 type LocalCopy uint8
 
@@ -85,8 +89,10 @@ type State struct {
 	LocalCopy LocalCopy // stored there too
 
 	// Tables and Maps list the files that must exist, and identify their content.
-	Tables []Table
-	Maps   []Map
+	Tables   []Table
+	Maps     []Map
+	Hashings Hashings
+
 	// Unlisted is true for a checkpoint of version 1, which has no such lists. It is not stored.
 	Unlisted bool
 }
@@ -176,11 +182,14 @@ func (s *State) Encode() []byte {
 	}
 
 	e.files(s.Tables, s.Maps)
+	if s.Hashings.keyed() {
+		e.hashings(s.Hashings)
+	}
 	return e.b
 }
 
 // Decode parses and validates the output of Encode.
-func Decode(b []byte) (State, error) { return decode(b, Version) }
+func Decode(b []byte) (State, error) { return decode(b, VersionKeyed) }
 
 func decode(b []byte, version uint32) (State, error) {
 	d := decoder{b: b}
@@ -217,6 +226,9 @@ func decode(b []byte, version uint32) (State, error) {
 
 	if !s.Unlisted {
 		s.Tables, s.Maps = d.files()
+	}
+	if version == VersionKeyed && len(d.b) > 0 {
+		s.Hashings = d.hashings()
 	}
 	return s, d.finish(&s)
 }

@@ -23,12 +23,13 @@ const (
 	HeaderBytes = 64
 	magic       = "WEIRCKPT"
 
-	offVersion    = 8
-	offCRC        = 12
-	offGeneration = 16
-	offLength     = 24
-	offInRounds   = 32
-	offLocalCopy  = 33
+	offVersion     = 8
+	offCRC         = 12
+	offGeneration  = 16
+	offLength      = 24
+	offInRounds    = 32
+	offLocalCopy   = 33
+	offOverwritten = 34
 )
 
 // Store is an open checkpoint file and its backup. Only NoteSynced is safe for concurrent use.
@@ -240,13 +241,13 @@ func DecodeSlot(b []byte) (State, error) {
 	}
 
 	version := le.Uint32(b[offVersion:])
-	if version > VersionOverwritten {
-		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, VersionOverwritten)
+	if version > VersionKeyed {
+		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, VersionKeyed)
 	}
 
 	s, err := decode(b[HeaderBytes:], version)
 	s.InRounds, s.LocalCopy = b[offInRounds] != 0, LocalCopy(b[offLocalCopy])
-	s.Overwritten = version == VersionOverwritten
+	s.Overwritten = version == VersionOverwritten || (version == VersionKeyed && b[offOverwritten] != 0)
 
 	if err == nil && s.Generation != le.Uint64(b[offGeneration:]) {
 		err = fmt.Errorf("%w: generation %d, header says otherwise", ErrCorrupt, s.Generation)
@@ -301,6 +302,12 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 
 	if s.Overwritten {
 		le.PutUint32(b[offVersion:], VersionOverwritten)
+	}
+	if s.Hashings.keyed() {
+		le.PutUint32(b[offVersion:], VersionKeyed)
+		if s.Overwritten {
+			b[offOverwritten] = 1
+		}
 	}
 
 	le.PutUint32(b[offCRC:], slotCRC(b))

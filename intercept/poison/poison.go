@@ -35,10 +35,10 @@ func Fill(v ident.VolumeID, p []byte) {
 }
 
 // BlockLeaf returns the leaf of a block of the volume v that is all poison.
-func BlockLeaf(v ident.VolumeID) leaf.Leaf {
+func BlockLeaf(v ident.VolumeID, key leaf.Key) leaf.Leaf {
 	block := make([]byte, leaf.BlockSize)
 	Fill(v, block)
-	return leaf.Of(block)
+	return key.Of(block)
 }
 
 // Find returns the first run of poison sectors in p, which must begin at a sector boundary of the
