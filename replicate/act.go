@@ -147,14 +147,13 @@ func (s *Shipper) replace(ctx context.Context, head Head) error {
 // packOverwrite starts packaging the current epoch as the difference between the replaced head and
 // the group's content.
 func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
-	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
 	was := make(map[ident.VolumeID]chain.VolumeState)
 	for _, v := range s.overwriting.volumes {
 		was[v.Volume], states[v.Volume] = v, v.State
 	}
 
-	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
+	volumes := s.currentVolumes()
 	recoverable := slices.ContainsFunc(s.overwriting.volumes, func(v chain.VolumeState) bool { return !v.Partial })
 	restored := s.opt.Act == Restored // it has all of each volume that the head has
 	for i := range volumes {
@@ -203,7 +202,7 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 		return grownError{v.Name, was.Size, v.Size}
 	}
 	v.Created = was.Size == 0
-	head := &PointView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
+	head := &PointView{ctx, s.opt.Content, s.overwriting.head, v.ID, was.Size, v.Scheme}
 	v.Old = head
 	return inBackground(func() (err error) {
 		v.Extents, _, err = s.differences(ctx, v, head.source(), blocksync.Stored)

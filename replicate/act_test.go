@@ -32,14 +32,14 @@ import (
 )
 
 // Leaves and ReadPoint make the store a Content of its newest point.
-func (s *store) Leaves(_ context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) (out []leaf.Leaf, err error) {
+func (s *store) Leaves(_ context.Context, p ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int) (out []leaf.Leaf, err error) {
 	err = s.around("leaves", func() error {
 		if p != s.headLocked() {
 			return rpc.ErrUnknown
 		}
 		b := s.content[v][first*leaf.BlockSize:]
 		for i := range count {
-			out = append(out, leaf.Of(b[i*leaf.BlockSize:min((i+1)*leaf.BlockSize, len(b))]))
+			out = append(out, scheme.Of(int64(first)+int64(i), b[i*leaf.BlockSize:min((i+1)*leaf.BlockSize, len(b))]))
 		}
 		return nil
 	})
@@ -82,7 +82,11 @@ func (v storeVolume) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*r
 }
 
 func (v storeVolume) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
-	leaves, err := v.store.Leaves(ctx, v.point, v.volume, r.First, int(r.Count))
+	scheme, err := rpc.ToScheme(r.GetScheme())
+	if err != nil {
+		return nil, err
+	}
+	leaves, err := v.store.Leaves(ctx, v.point, v.volume, scheme, r.First, int(r.Count))
 	if err != nil {
 		return nil, err
 	}

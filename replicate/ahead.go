@@ -21,7 +21,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 
 	// After a broken session the encoder must not advance early, because the rebuilt packs must
 	// equal those already sent.
-	if s.resuming || s.overwriting != nil || s.resync.oldLost || s.resync.stuck() != nil ||
+	if s.resuming || s.overwriting != nil || s.resync.oldLost || s.resync.stuck() != nil || s.converter.ready() ||
 		!s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 		return nil
 	}
 
-	s.ahead = &shipment{epoch: e}
+	s.ahead = &shipment{epoch: e, delta: true}
 	<-h.packing.done
 
 	if c := h.packing.commit; c != nil {
@@ -52,7 +52,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 		s.indexer.enforceBudget()
 		s.ahead.effort = s.effortOf(h.epoch, e)
 		s.stages.Overlap()
-		s.pack(ctx, s.ahead, s.packager, term, e.Volumes(), c.Point(), statesOf(c))
+		s.pack(ctx, s.ahead, s.packager, term, s.volumesAfter(c.Volumes, e), c.Point(), statesOf(c))
 	}
 
 	return nil

@@ -87,7 +87,7 @@ func (s *Shipper) localOf(v *intercept.EpochVolume) blocksync.Local {
 	if stored, ok := v.New.(intercept.LeafView); ok && s.overwriting != nil && v.HasLeaves && !v.Partial {
 		// Only the blocks that differ are read, so damage in any other block neither stops the
 		// overwrite nor becomes part of it.
-		local.Leaves, local.Reads = blockdiff.Stored(stored.Leaves), false
+		local.Leaves, local.Reads = blockdiff.Stored(v.Scheme, stored.Leaves), false
 	}
 	if sparse, ok := v.New.(codec.Sparse); ok {
 		local.DataFrom = sparse.DataFrom

@@ -16,8 +16,8 @@ import (
 // ctx ends. It is safe for concurrent use.
 type Content interface {
 	// Leaves returns count leaves of a volume at a point, starting at block first. The range must
-	// lie within the volume.
-	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+	// lie within the volume. Where the point has another scheme, the provider hashes its content.
+	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int) ([]leaf.Leaf, error)
 
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
@@ -39,12 +39,13 @@ const readBytesMax = blockdiff.RunBytesMax
 var _ Content = (*Remote)(nil)
 
 // Leaves implements Content.
-func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int) ([]leaf.Leaf, error) {
 	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{
 		Point:  rpc.FromPoint(p),
 		Volume: v.UUID[:],
 		First:  first,
 		Count:  uint32(count),
+		Scheme: rpc.FromScheme(scheme),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("leaves of volume %s at block %d: %w", v, first, err)
@@ -104,13 +105,14 @@ type PointView struct {
 	content Content
 	point   ident.Point
 	volume  ident.VolumeID
-	size    int64 // bytes
+	size    int64       // bytes
+	scheme  leaf.Scheme // in which it is compared
 }
 
 // NewPointView returns a view of volume v, which has size bytes at point p. Its reads end when ctx
 // does.
 func NewPointView(ctx context.Context, calls rpc.ProviderClient, p ident.Point, v ident.VolumeID, size int64) *PointView {
-	return &PointView{ctx, &Remote{calls: calls}, p, v, size}
+	return &PointView{ctx, &Remote{calls: calls}, p, v, size, leaf.Scheme{}}
 }
 
 // ReadAt fills p with the content at byte offset off.
@@ -131,14 +133,21 @@ func (v *PointView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// Leaves returns the source of the block hashes that the provider has stored for the volume.
+// In returns a view of the same volume whose leaves have the given scheme.
+func (v PointView) In(scheme leaf.Scheme) *PointView {
+	v.scheme = scheme
+	return &v
+}
+
+// Leaves returns the source of the volume's block hashes. They are XXH3 unless the view is a result
+// of In.
 func (v *PointView) Leaves() blockdiff.Source {
 	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-		return v.content.Leaves(ctx, v.point, v.volume, uint64(first), int(count))
+		return v.content.Leaves(ctx, v.point, v.volume, v.scheme, uint64(first), int(count))
 	}, v.size)
 }
 
 // source returns the volume for a comparison.
 func (v *PointView) source() *blocksync.Source {
-	return v.content.Source(v.point, chain.VolumeState{Volume: v.volume, Size: v.size}, nil)
+	return v.content.Source(v.point, chain.VolumeState{Volume: v.volume, Size: v.size, Scheme: v.scheme}, nil)
 }

@@ -177,7 +177,7 @@ func withEmptyVolume(size int64) blocksync.Comparison {
 		Fetch: true,
 		Local: blocksync.Local{
 			Size:     size,
-			Leaves:   blockdiff.Stored(func([]leaf.Leaf, int64) error { return nil }),
+			Leaves:   blockdiff.Stored(leaf.Scheme{}, func(leaf.Scheme, []leaf.Leaf, int64) error { return nil }),
 			DataFrom: func(_, end int64) int64 { return end },
 		},
 	}

@@ -259,7 +259,7 @@ func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, e
 			}
 
 			for i := range n {
-				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockdiff.Block(buf, i))), at+1
+				blocks, leaves, at = append(blocks, at), append(leaves, b.change.Scheme.Of(at, blockdiff.Block(buf, i))), at+1
 			}
 		}
 	}
@@ -292,7 +292,7 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 	defer b.stages.Await()()
 
 	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
-	at := BlockQuery{volume: b.change.Volume, blocks: make([]int64, len(wanted)), point: b.expected}
+	at := BlockQuery{volume: b.change.Volume, scheme: b.change.Scheme, blocks: make([]int64, len(wanted)), point: b.expected}
 	for i, w := range wanted {
 		q[i], at.blocks[i] = leaves[w], blocks[w]
 	}

@@ -44,6 +44,7 @@ func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, lea
 // its seeds, or in a point of the group.
 type BlockQuery struct {
 	volume ident.VolumeID
+	scheme leaf.Scheme
 	blocks []int64 // ascending
 	point  uint64  // its number, or 0
 }
@@ -55,7 +56,7 @@ type BlockFinder interface {
 
 // FindAt implements BlockFinder.
 func (r *Remote) FindAt(ctx context.Context, group ident.GroupID, term uint64, at BlockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
-	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Point: at.point, Volume: at.volume.UUID[:]}
+	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Point: at.point, Volume: at.volume.UUID[:], Scheme: rpc.FromScheme(at.scheme)}
 	var previous int64
 	for _, b := range at.blocks {
 		q.Steps, previous = append(q.Steps, uint64(b-previous)), b

@@ -50,7 +50,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 	volumes = slices.Clone(volumes)
 	for i := range volumes {
 		v := &volumes[i]
-		remote, once := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
+		remote, once := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize, v.Scheme}, new(sync.Once)
 		tell := func(damage error) {
 			if errors.Is(damage, intercept.ErrGivenUp) {
 				return

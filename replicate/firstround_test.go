@@ -42,7 +42,7 @@ func TestFirstRoundIsOneBurst(t *testing.T) {
 				t.Errorf("after %v on the link, epoch %d has the effort %+v, want pressure %v", linkTime, i, got, want)
 			}
 
-			r.must(g.Committed(e, ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}, nil))
+			r.must(g.Committed(e, ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}, nil, nil))
 			e.Release()
 		}
 	}

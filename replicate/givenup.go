@@ -55,12 +55,12 @@ func (o *givenUpOld) Compressible(block int64) bool {
 	return compressible
 }
 
-// hashedOrStored is like hashed, but returns the stored leaves of view where content was given up.
-func hashedOrStored(hashed blockdiff.Source, view intercept.LeafView) blockdiff.Source {
+// hashedOrStored is like hashed, but returns the stored leaves where content was given up.
+func hashedOrStored(hashed, stored blockdiff.Source) blockdiff.Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		leaves, err := hashed(ctx, first, count)
 		if errors.Is(err, intercept.ErrGivenUp) {
-			return blockdiff.Stored(view.Leaves)(ctx, first, count)
+			return stored(ctx, first, count)
 		}
 		return leaves, err
 	}

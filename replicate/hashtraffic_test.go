@@ -26,7 +26,7 @@ func (v similarVolume) Find(intercept.OriginVolume) (blocksync.Local, bool) {
 func similarImage(size int, read func(p []byte, off int64) error) similarVolume {
 	return similarVolume{
 		Size:     int64(size),
-		Leaves:   blockdiff.Hashed(read, int64(size), make([]byte, readBytesMax)),
+		Leaves:   blockdiff.Hashed(leaf.Scheme{}, read, int64(size), make([]byte, readBytesMax)),
 		DataFrom: func(off, _ int64) int64 { return off },
 	}
 }
@@ -101,7 +101,7 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 				_ = r.group.Close() // it is fenced
 				defer func() { r.group = nil }()
 				r.must(errors.Join(os.RemoveAll(r.dir), old.Load()))
-				r.adopt(similarVolume{Size: int64(size), Leaves: blockdiff.Stored(old.Leaves), DataFrom: old.DataFrom})
+				r.adopt(similarVolume{Size: int64(size), Leaves: blockdiff.Stored(leaf.Scheme{}, old.Leaves), DataFrom: old.DataFrom})
 			})
 
 			third := other.restored("third")

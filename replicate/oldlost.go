@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -32,11 +31,11 @@ func (v oldView) ReadAt(p []byte, off int64) error {
 // packWhole starts packaging the current epoch as a resync commit of only the blocks that it has
 // changed. That needs the leaves of the previous point, but none of its content.
 func (s *Shipper) packWhole(ctx context.Context, term uint64, previous ident.Point, before map[ident.VolumeID]leaf.State) error {
-	volumes, states := slices.Clone(s.current.epoch.Volumes()), map[ident.VolumeID]leaf.State{}
+	volumes, states := s.currentVolumes(), map[ident.VolumeID]leaf.State{}
 	for i := range volumes {
 		v := &volumes[i]
 		var err error
-		v.Extents, states[v.ID], err = wholeBlocks(ctx, v, (&PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}).Leaves(), before[v.ID])
+		v.Extents, states[v.ID], err = wholeBlocks(ctx, v, (&PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize, v.Scheme}).Leaves(), before[v.ID])
 		if err != nil {
 			return fmt.Errorf("volume %s: reading the leaves of %s: %w", v.Name, previous, err)
 		}

@@ -88,6 +88,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 			Size:      v.Size,
 			BlockSize: v.BlockSize,
 			State:     sum.Volumes[i].State,
+			Scheme:    v.Scheme,
 			Counts:    sum.Volumes[i].Counts,
 			Partial:   v.Partial,
 		})
@@ -121,7 +122,7 @@ func codecExtents(list []intercept.Extent) []codec.Extent {
 }
 
 func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.VolumeChange {
-	ch := codec.VolumeChange{Volume: v.ID, Size: v.Size, Old: v.Old, New: v.New, State: state}
+	ch := codec.VolumeChange{Volume: v.ID, Size: v.Size, Old: v.Old, New: v.New, State: state, Scheme: v.Scheme}
 	if p.resync {
 		ch.Old, ch.Whole = nil, true
 	}

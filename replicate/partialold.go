@@ -89,7 +89,7 @@ func (o *partialOld) Leaves(dst []leaf.Leaf, first int64) error {
 		return nil
 	}
 
-	if err := o.local.Leaves(dst, first); err != nil || !slices.Contains(dst, leaf.Bad) {
+	if err := o.local.Leaves(o.remote.scheme, dst, first); err != nil || !slices.Contains(dst, leaf.Bad) {
 		return err
 	}
 

@@ -38,6 +38,8 @@ type Pool struct {
 	running atomic.Int64 // number of running shippers
 	full    fullNodeGuard
 
+	converting chan struct{} // holds a value while a group has a piece of its conversion
+
 	round struct {
 		sync.Mutex
 		at time.Time // time of the next round of idle-session checks
@@ -60,6 +62,8 @@ func NewPool(opt PoolOptions) *Pool {
 		puts:    puts,
 		width:   pieces - 1,
 		indexes: newIndexBudget(memory-int64(pieces)*codec.PieceMemory, time.Now),
+
+		converting: make(chan struct{}, 1),
 	}
 }
 

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -65,7 +66,8 @@ type Session struct {
 	States  map[ident.VolumeID]leaf.State // at Head
 	Volumes []chain.VolumeState           // at Head, without counts
 
-	FormatMax uint32 // newest pack format that all nodes can decode; 0: the oldest
+	LeafKey   leaf.Key // for the group: that of Head, or else the cluster's; zero if there is none
+	FormatMax uint32   // newest pack format that all nodes can decode; 0: the oldest
 }
 
 // learnTimeout bounds the optional Status call in learnNodes.
@@ -141,6 +143,11 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 		s.States[v.Volume] = v.State
 	}
 
+	if s.LeafKey, err = leaf.KeyOf(reply.GetLeafKey()); err != nil {
+		return Session{}, fmt.Errorf("session reply: %w", err)
+	}
+	s.LeafKey = cmp.Or((&chain.Commit{Volumes: s.Volumes}).Key(), s.LeafKey)
+
 	return s, nil
 }
 
@@ -153,12 +160,18 @@ func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
 			return nil, fmt.Errorf("%w: ID of %d, state hash of %d bytes", rpc.ErrBadRequest, len(v.GetVolume()), len(v.GetStateHash()))
 		}
 
+		scheme, err := rpc.ToScheme(v.GetScheme())
+		if err != nil {
+			return nil, err
+		}
+
 		out = append(out, chain.VolumeState{
 			Volume:    ident.VolumeID{UUID: id},
 			Name:      v.GetName(),
 			Size:      v.GetSize(),
 			BlockSize: int(v.GetBlockSize()),
 			State:     leaf.StateOf([16]byte(v.GetStateHash())),
+			Scheme:    scheme,
 			Partial:   v.GetPartial(),
 		})
 	}

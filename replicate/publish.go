@@ -60,13 +60,13 @@ func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger interce
 func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed bool) (*chain.Commit, *codec.Copier, error) {
 	epoch, copier := s.current.epoch, codec.NewCopier()
 	c := newCommit(epoch, s.opt.Group.ID(), s.opt.Group.Timeline(), ledger.Committed)
-	for _, v := range epoch.Volumes() {
+	for _, v := range s.currentVolumes() {
 		comparison := blocksync.Comparison{Local: s.localOf(&v), Fetch: true}
 		if listed {
 			comparison.Only = s.writtenInRound(ledger.Committed, &v)
 		}
 
-		state, err := s.copyStaged(ctx, copier, v.ID, comparison, ledger.States[v.ID])
+		state, err := s.copyStaged(ctx, copier, &v, comparison, ledger.States[v.ID])
 		if err == nil && comparison.Only != nil {
 			err = checkListed(ctx, v.ID, comparison.Local, state)
 		}
@@ -80,6 +80,7 @@ func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed b
 			Size:      v.Size,
 			BlockSize: v.BlockSize,
 			State:     state,
+			Scheme:    v.Scheme,
 		})
 	}
 
@@ -124,9 +125,9 @@ func checkListed(ctx context.Context, id ident.VolumeID, local blocksync.Local, 
 
 // copyStaged adds the blocks in which a volume differs from the provider's to copier. It takes the
 // volume's old state hash, and returns the new one.
-func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident.VolumeID, c blocksync.Comparison, state leaf.State) (leaf.State, error) {
-	copied := roaring64.New()
-	err := s.headView(ctx, id).source().WithTimeout(resyncCallTimeout).Scan(ctx, c, func(b *blocksync.Batch) error {
+func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, v *intercept.EpochVolume, c blocksync.Comparison, state leaf.State) (leaf.State, error) {
+	id, copied := v.ID, roaring64.New()
+	err := s.headView(ctx, id, v.Scheme).source().WithTimeout(resyncCallTimeout).Scan(ctx, c, func(b *blocksync.Batch) error {
 		for from, to := range b.Runs() {
 			for at, after := range blockdiff.Runs(b.Have[from:to], b.Want[from:to]) {
 				first, before := uint64(b.Blocks[from+at]), b.Want[from+at:]
@@ -146,7 +147,7 @@ func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident
 	if err != nil || copied.IsEmpty() {
 		return state, err
 	}
-	return state, checkStaged(ctx, s.headView(ctx, id.Staging()), blocksync.Comparison{Local: c.Local, Only: copied})
+	return state, checkStaged(ctx, s.headView(ctx, id.Staging(), v.Scheme), blocksync.Comparison{Local: c.Local, Only: copied})
 }
 
 // checkStaged returns errNotStaged unless the staging volume has the gateway's content in the

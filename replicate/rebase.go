@@ -66,7 +66,7 @@ type similarGroup struct{ group *intercept.Group }
 func (g similarGroup) Find(want intercept.OriginVolume) (_ blocksync.Local, ok bool) {
 	for _, v := range g.group.Volumes() {
 		if v.ID() == want.ID {
-			return blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(v.Leaves), DataFrom: v.DataFrom}, true
+			return blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(want.Scheme, v.Leaves), DataFrom: v.DataFrom}, true
 		}
 	}
 	return blocksync.Local{}, false

@@ -117,7 +117,7 @@ func TestUploadContinuesAfterARestart(t *testing.T) {
 				c.whileCut(r, random)
 			}
 			_ = r.halt()
-			if err := r.group.ResolveSent(false, nil); err != nil {
+			if err := r.group.ResolveSent(false, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 			if c.stopped != nil {

@@ -95,7 +95,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 
 	s.opt.Logger.Warn("no provider node can ingest the next point; comparing all volumes to resend the affected blocks",
 		"group", s.opt.GroupName, "base", base, "reason", stuck.GetReason())
-	volumes := slices.Clone(s.current.epoch.Volumes())
+	volumes := s.currentVolumes()
 	sizes, err := baseSizes(stuck, volumes)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	for i := range volumes {
 		v := &volumes[i]
 		v.Compare = false // the comparison with base replaces that with the previous point, which cannot be read
-		there := s.resync.provider.Source(base, chain.VolumeState{Volume: v.ID, Size: sizes[v.ID]}, nil).WithTimeout(resyncCallTimeout)
+		there := s.resync.provider.Source(base, chain.VolumeState{Volume: v.ID, Size: sizes[v.ID], Scheme: v.Scheme}, nil).WithTimeout(resyncCallTimeout)
 		err := inBackground(func() (err error) {
 			v.Extents, states[v.ID], err = s.differences(ctx, v, there, blocksync.Readable)
 			return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -76,7 +77,14 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 			s.drop() // the current epoch builds on a point that the cluster has lost
 		}
 
+		if err := s.opt.Group.SetLeafKey(session.LeafKey); err != nil {
+			return 0, err
+		}
 		return session.Term, s.replace(ctx, head)
+	}
+
+	if err := s.opt.Group.SetLeafKey(session.LeafKey); err != nil {
+		return 0, err
 	}
 
 	s.mu.Lock()
@@ -163,7 +171,7 @@ func (s *Shipper) reconcile(session Session) error {
 			return err
 		}
 		if s.current == nil && ledger.Sent != nil {
-			return group.ResolveSent(false, nil)
+			return group.ResolveSent(false, nil, nil)
 		}
 		return nil
 	case s.current != nil && s.current.sent && session.Head == s.current.point:
@@ -174,7 +182,7 @@ func (s *Shipper) reconcile(session Session) error {
 		}
 		return s.committed(0)
 	case s.current == nil && ledger.Sent != nil && session.Head == *ledger.Sent:
-		if err := group.ResolveSent(true, session.States); err != nil {
+		if err := group.ResolveSent(true, session.States, (&chain.Commit{Volumes: session.Volumes}).Schemes()); err != nil {
 			return fmt.Errorf("recording that %s was committed: %w", session.Head, err)
 		}
 		s.mu.Lock()

@@ -32,6 +32,7 @@ type shipment struct {
 	point   ident.Point
 	inline  []pack.Pack // packs small enough to be sent with the commit
 	sent    bool        // MarkSent has returned, so the epoch's sequence range is fixed
+	delta   bool        // the commit has only the writes of the epoch, and builds on the gateway's previous point
 	accept  func()      // notifies the encoder of the commit
 
 	encodings    map[ident.VolumeID]codec.EncodingCounts
@@ -133,6 +134,7 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 // packaging it.
 func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
 	h, ledger := s.current, s.opt.Group.Ledger()
+	h.delta = false
 	switch stuck := s.resync.due(); {
 	case h.epoch.Staged():
 		return s.packStaged(ctx, term, ledger)
@@ -146,7 +148,10 @@ func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
 		return s.packWhole(ctx, term, ledger.Committed, ledger.States)
 	}
 
-	s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
+	volumes := s.currentVolumes()
+	s.converter.apply(ctx, volumes, ledger.Committed, ledger.States)
+	h.delta = true
+	s.pack(ctx, h, s.packager, term, volumes, ledger.Committed, ledger.States)
 	return nil
 }
 
@@ -314,7 +319,7 @@ func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint6
 func (s *Shipper) committed(number uint64) error {
 	h := s.current
 	h.accept() // first, so that a caller waiting for the point sees its cost statistics
-	if err := s.opt.Group.Committed(h.epoch, h.point, statesOf(h.commit)); err != nil {
+	if err := s.opt.Group.Committed(h.epoch, h.point, statesOf(h.commit), h.commit.Schemes()); err != nil {
 		return fmt.Errorf("recording that %s is committed: %w", h.point, err)
 	}
 
@@ -329,6 +334,7 @@ func (s *Shipper) committed(number uint64) error {
 		s.resynced(h.commit, number)
 	}
 
+	s.converter.committed(h.epoch, h.commit, s.headVolumes, h.delta)
 	h.epoch.Release()
 	s.headVolumes = h.commit.Volumes
 	s.overwriting, s.resuming, s.returned = nil, false, false

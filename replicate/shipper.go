@@ -87,18 +87,19 @@ type Options struct {
 // once each. After a failure it compares the head that the new session reports with the write
 // path's ledger, which names the one epoch whose commit may have been sent.
 type Shipper struct {
-	opt      Options
-	share    *share
-	packager *packager
-	settings *liveSettings
-	stages   *stages.Meter
-	dedup    dedupPolicy
-	pacer    *pacer
-	resync   resyncPolicy
-	indexer  *indexer
-	retry    chan struct{} // signalled by Retry to leave the Blocked state
-	requeue  requeueRequest
-	began    time.Time
+	opt       Options
+	share     *share
+	packager  *packager
+	settings  *liveSettings
+	stages    *stages.Meter
+	dedup     dedupPolicy
+	pacer     *pacer
+	resync    resyncPolicy
+	indexer   *indexer
+	converter *converter
+	retry     chan struct{} // signalled by Retry to leave the Blocked state
+	requeue   requeueRequest
+	began     time.Time
 
 	important func([]intercept.EpochVolume) bool // a benchmark replaces it
 
@@ -186,6 +187,7 @@ func NewShipper(opt Options) *Shipper {
 	}
 
 	shipper.indexer = newIndexer(opt.Group, shipper.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
+	shipper.converter = newConverter(&shipper.opt)
 	shipper.SetWeight(opt.Weight)
 
 	shipper.mu.status = Status{
@@ -250,6 +252,7 @@ func (s *Shipper) Status() Status {
 	status.Volumes = s.mu.shown.Volumes
 	status.Encodings = s.mu.shown.Encodings
 	status.Scrambled = s.mu.shown.Scrambled
+	status.ConversionWaits = s.converter.obstacle()
 	return status
 }
 
@@ -283,7 +286,7 @@ func (s *Shipper) setState(state State, reason error) {
 func (s *Shipper) Run(ctx context.Context) error {
 	s.opt.Pool.running.Add(1)
 	defer s.opt.Pool.running.Add(-1)
-	defer s.startIndexer(ctx)()
+	defer runUntilEnded(ctx, s.indexer.run)()
 	defer s.drop()
 
 	delay := reconnectDelayMin
@@ -422,13 +425,13 @@ func (s *Shipper) awaitOperator(ctx context.Context) {
 	}
 }
 
-// startIndexer starts the indexer and returns a function that stops it and waits for it.
-func (s *Shipper) startIndexer(ctx context.Context) (end func()) {
+// runUntilEnded starts work and returns a function that stops it and waits for it.
+func runUntilEnded(ctx context.Context, work func(context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		s.indexer.run(ctx)
+		work(ctx)
 	}()
 
 	return func() {
@@ -448,6 +451,7 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 		s.dropAhead()
 		s.current.abandon()
 	}()
+	defer runUntilEnded(ctx, func(ctx context.Context) { s.converter.run(ctx, term) })()
 
 	s.setState(Following, nil)
 	if s.current == nil && !s.returned { // no epoch is pending that could be refused again

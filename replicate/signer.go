@@ -41,11 +41,14 @@ func (s *Shipper) blockLeaves(v *PointView, blocks []int64) ([]leaf.Leaf, error)
 func (s *Shipper) compareBlocks(v *PointView, new codec.View, blocks []int64) ([]signature.Result, error) {
 	comparison := signature.Comparison{
 		New:  new,
-		Seed: signature.Seed(rpc.FromPoint(v.point)),
+		Seed: v.seed(),
 		Ask:  func(q *rpc.SignBlocksRequest) ([]byte, error) { return s.signBlocks(v, q) },
 	}
 	return inBatches(blocks, comparison.Run)
 }
+
+// seed returns the seed of the signatures of v.
+func (v *PointView) seed() uint64 { return signature.Seed(rpc.FromPoint(v.point), v.scheme.Key) }
 
 // inBatches calls ask concurrently for as many blocks as fit into a request, and joins the results.
 func inBatches[T leaf.Leaf | signature.Result](blocks []int64, ask func([]int64) ([]T, error)) ([]T, error) {
@@ -77,6 +80,7 @@ func (s *Shipper) signBlocks(v *PointView, q *rpc.SignBlocksRequest) ([]byte, er
 	defer cancel()
 
 	q.Point, q.Volume, q.Size = rpc.FromPoint(v.point), v.volume.UUID[:], v.size
+	q.Scheme = rpc.FromScheme(v.scheme)
 	reply, err := v.content.SignBlocks(ctx, q)
 	switch {
 	case err == nil:

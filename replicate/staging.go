@@ -27,8 +27,8 @@ import (
 
 // headView returns a volume at the last committed point. Its size is 0 if the point lacks the
 // volume.
-func (s *Shipper) headView(ctx context.Context, id ident.VolumeID) *PointView {
-	v := &PointView{ctx: ctx, content: s.opt.Content, point: s.opt.Group.Ledger().Committed, volume: id}
+func (s *Shipper) headView(ctx context.Context, id ident.VolumeID, scheme leaf.Scheme) *PointView {
+	v := &PointView{ctx: ctx, content: s.opt.Content, point: s.opt.Group.Ledger().Committed, volume: id, scheme: scheme}
 	for _, there := range s.headVolumes {
 		if there.Volume == id {
 			v.size = there.Size
@@ -50,7 +50,7 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 		return err
 	}
 
-	volumes, head := slices.Clone(h.epoch.Volumes()), s.headVolumes
+	volumes, head := s.currentVolumes(), s.headVolumes
 	part := &stagedPart{previous: ledger.Committed, volumes: map[ident.VolumeID]*stagingVolume{}}
 
 	// The ledger lacks the staging volumes that another gateway has left.
@@ -78,9 +78,9 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 // blocks are staged, as after a restart, the provider's leaves show that for the written blocks.
 // Discards are then removed from v, because they may be huge.
 func (s *Shipper) stagedOld(ctx context.Context, v *intercept.EpochVolume) *partialOld {
-	real := s.headView(ctx, v.ID)
+	real := s.headView(ctx, v.ID, v.Scheme)
 	old := newPartialOld(real, nil, v.New)
-	old.staging = &stagingVolume{view: s.headView(ctx, v.ID.Staging()), held: roaring64.New()}
+	old.staging = &stagingVolume{view: s.headView(ctx, v.ID.Staging(), v.Scheme), held: roaring64.New()}
 	if v.Compare {
 		s.narrow(ctx, v, real)
 	} else if held, ok := s.lastPart.heldAt(real.point, s.headVolumes, v.ID); ok {
@@ -125,10 +125,10 @@ func stagedVolumes(head, packaged []chain.VolumeState) []chain.VolumeState {
 // packUnstaged gives up the staging volumes, and starts packaging all differences from the
 // provider's real volumes.
 func (s *Shipper) packUnstaged(ctx context.Context, term uint64, ledger intercept.Ledger) (err error) {
-	volumes := slices.Clone(s.current.epoch.Volumes())
+	volumes := s.currentVolumes()
 	for i := range volumes {
 		v := &volumes[i]
-		real := s.headView(ctx, v.ID)
+		real := s.headView(ctx, v.ID, v.Scheme)
 		if v.Extents, _, err = s.differences(ctx, v, real.source().WithTimeout(resyncCallTimeout), blocksync.Stored); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", v.Name, real.point, err)
 		}

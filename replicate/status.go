@@ -34,6 +34,9 @@ type Status struct {
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits, without the deduplicated blocks
 	DataBytes  uint64          `json:"data_bytes"`  // of these commits; see committedData
 
+	// ConversionWaits is why the conversion to keyed leaves does not continue at present, or nil.
+	ConversionWaits error `json:"-"`
+
 	WentBack  *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
 	Remaining *Head     `json:"-"`                   // the cluster's head from a rollback until the next commit; otherwise nil
 

@@ -74,7 +74,7 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 		stored := make([][]leaf.Leaf, len(volumes))
 		for j, v := range volumes {
 			var err error
-			if stored[j], err = content.Leaves(ctx, head, v.Volume, uint64(first), int(count)); err != nil && !errors.Is(err, rpc.ErrDamaged) {
+			if stored[j], err = content.Leaves(ctx, head, v.Volume, v.Scheme, uint64(first), int(count)); err != nil && !errors.Is(err, rpc.ErrDamaged) {
 				return nil, fmt.Errorf("comparing the disk of volume %s with its newest point: %w", v.Name, err)
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/signature"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -32,13 +31,13 @@ func inFirstCopy(e *intercept.Epoch) bool {
 func (s *Shipper) leavesOf(v *intercept.EpochVolume) blockdiff.Source {
 	stored, ok := v.New.(intercept.LeafView)
 	if ok && !s.hasCopy() {
-		return blockdiff.Stored(stored.Leaves)
+		return blockdiff.Stored(v.Scheme, stored.Leaves)
 	}
-	hashed := blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax))
+	hashed := blockdiff.Hashed(v.Scheme, v.New.ReadAt, v.Size, make([]byte, readBytesMax))
 	if !ok {
 		return hashed
 	}
-	return hashedOrStored(hashed, stored)
+	return hashedOrStored(hashed, blockdiff.Stored(v.Scheme, stored.Leaves))
 }
 
 // withPartialOld is withFallbacks for a group without a local copy.
@@ -50,7 +49,7 @@ func (s *Shipper) withPartialOld(ctx context.Context, volumes []intercept.EpochV
 		if !ok {
 			continue // the caller has chosen the old content
 		}
-		remote := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}
+		remote := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize, v.Scheme}
 		if (v.Compare || s.comparisonDue(v.ID, previous)) && s.narrow(ctx, v, remote) {
 			local = nil
 		}
@@ -227,7 +226,7 @@ func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, wr
 		}
 	}
 
-	finder := signature.NewFinder(moved, signature.Seed(rpc.FromPoint(o.remote.point)))
+	finder := signature.NewFinder(moved, o.remote.seed())
 	buf := make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
 	err := eachRun(written, func(first int64, n int) error {
 		if err := o.remote.ctx.Err(); err != nil {

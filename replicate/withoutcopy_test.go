@@ -119,7 +119,7 @@ func (r *vmRig) overwrite(off, n, limit int) {
 func (r *vmRig) send(end int64) {
 	v, have := r.group.Volumes()[0], make([]leaf.Leaf, blockdiff.Blocks(end))
 	r.group.BeginRound()
-	r.must(errors.Join(v.SetCached(true), v.Leaves(have, 0)))
+	r.must(errors.Join(v.SetCached(true), v.Leaves(v.Scheme(), have, 0)))
 	for i, l := range have {
 		if b := blockdiff.Block(r.disk, i); leaf.Of(b) != l {
 			r.must(v.WriteAt(b, int64(i)*leaf.BlockSize, false))
@@ -179,7 +179,7 @@ func (r *vmRig) settle() int64 {
 // them.
 func (r *vmRig) checkReads() {
 	v, leaves := r.group.Volumes()[0], make([]leaf.Leaf, blockdiff.Blocks(vmDiskBytes))
-	r.must(v.Leaves(leaves, 0))
+	r.must(v.Leaves(v.Scheme(), leaves, 0))
 	for i, l := range leaves {
 		want, off := blockdiff.Block(r.disk, i), int64(i)*leaf.BlockSize
 		got := make([]byte, len(want))

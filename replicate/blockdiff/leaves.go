@@ -36,7 +36,7 @@ func Runs(want, have []leaf.Leaf) iter.Seq2[int64, []leaf.Leaf] {
 
 // Hashed returns a Source that reads a volume of size bytes through buf and hashes its blocks. The
 // length of buf must be a multiple of the block size.
-func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source {
+func Hashed(scheme leaf.Scheme, read func(p []byte, off int64) error, size int64, buf []byte) Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		out := make([]leaf.Leaf, 0, count)
 		for off, end := first*leaf.BlockSize, min((first+count)*leaf.BlockSize, size); off < end; off += int64(len(buf)) {
@@ -47,9 +47,7 @@ func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source
 			if err := read(part, off); err != nil {
 				return nil, err
 			}
-			for block := range slices.Chunk(part, leaf.BlockSize) {
-				out = append(out, leaf.Of(block))
-			}
+			out = scheme.Append(out, off/leaf.BlockSize, part)
 		}
 
 		return out[:count], nil
@@ -57,10 +55,10 @@ func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source
 }
 
 // Stored returns the Source for a function that fills a slice with the leaves from block first on.
-func Stored(fill func(dst []leaf.Leaf, first int64) error) Source {
+func Stored(scheme leaf.Scheme, fill func(scheme leaf.Scheme, dst []leaf.Leaf, first int64) error) Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		out := make([]leaf.Leaf, count)
-		return out, cmp.Or(fill(out, first), ctx.Err())
+		return out, cmp.Or(fill(scheme, out, first), ctx.Err())
 	}
 }
 

@@ -52,7 +52,7 @@ func (s *Source) KnownLost(ctx context.Context, d *Difference) (lost ranges.Set,
 // writes zeroes in place of the bytes that have no good copy, and returns their ranges. progress is
 // called with the size of each batch, one call at a time.
 func (s *Source) Apply(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
-	written := &verifier{disk: disk, reader: s.destination(disk)}
+	written := &verifier{disk: disk, scheme: s.scheme, reader: s.destination(disk)}
 	lost, err = s.writeDifference(ctx, d, progress, func(off, n int64, data []byte) error { return written.write(ctx, off, n, data) })
 	if err != nil {
 		return nil, err
@@ -136,6 +136,7 @@ const verifyBlocks = 1 << 16
 // destroyed an earlier one of its batch.
 type verifier struct {
 	disk   Disk
+	scheme leaf.Scheme
 	reader Destination
 
 	mu      sync.Mutex
@@ -151,7 +152,7 @@ type writtenBlock struct {
 func (v *verifier) write(ctx context.Context, off, n int64, data []byte) error {
 	want := make([]leaf.Leaf, blockdiff.Blocks(n))
 	if data != nil {
-		want = appendLeaves(want[:0], data)
+		want = v.scheme.Append(want[:0], off/leaf.BlockSize, data)
 	}
 	if err := writeTo(v.disk, off, n, data); err != nil {
 		return err
@@ -191,7 +192,7 @@ func (v *verifier) verify(ctx context.Context, batch []writtenBlock) error {
 			for i, b := range part {
 				blocks[i] = b.number
 			}
-			have, err := v.reader.hash(reading, blocks)
+			have, err := v.reader.hash(reading, v.scheme, blocks)
 			for i, l := range have {
 				if l != part[i].leaf {
 					return fmt.Errorf("%w: the block at %d differs from the one that was written", ErrMismatch, blocks[i]*leaf.BlockSize)

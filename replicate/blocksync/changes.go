@@ -76,7 +76,7 @@ func (s *Source) addCollisions(ctx context.Context, c *Changes, b *Batch) {
 		return
 	}
 
-	other := &Source{conn: s.conn, point: c.points[0], volume: s.volume}
+	other := &Source{conn: s.conn, point: c.points[0], volume: s.volume, scheme: s.scheme}
 	if proto.Equal(other.point, s.point) {
 		other.point = c.points[1]
 	}

@@ -128,7 +128,7 @@ func sequence(first, end int64) []int64 {
 // compare compares the changes, or everything if changes is nil. It calls visit with the result of
 // each step, one call at a time.
 func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes, visit func(*Difference)) error {
-	c := Comparison{Local: Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil}, hash: dst.hash}
+	c := Comparison{Local: Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil}, hash: s.hasherOf(dst)}
 	if changes != nil {
 		c.Only = &changes.blocks
 		visit(&Difference{state: changes.State})
@@ -173,11 +173,15 @@ func (s *Source) stepOf(b *Batch, size int64, counted bool) *Difference {
 	return d
 }
 
-// hash returns the leaves of some blocks.
-func (dst Destination) hash(ctx context.Context, blocks []int64) ([]leaf.Leaf, error) {
+// hasherOf returns a function that returns the leaves of some blocks of dst.
+func (s *Source) hasherOf(dst Destination) func(context.Context, []int64) ([]leaf.Leaf, error) {
+	return func(ctx context.Context, blocks []int64) ([]leaf.Leaf, error) { return dst.hash(ctx, s.scheme, blocks) }
+}
+
+func (dst Destination) hash(ctx context.Context, scheme leaf.Scheme, blocks []int64) ([]leaf.Leaf, error) {
 	source := dst.Leaves
 	if source == nil {
-		source = blockdiff.Hashed(dst.Read, dst.Size, make([]byte, min(len(blocks)*leaf.BlockSize, blockdiff.RunBytesMax)))
+		source = blockdiff.Hashed(scheme, dst.Read, dst.Size, make([]byte, min(len(blocks)*leaf.BlockSize, blockdiff.RunBytesMax)))
 	}
 
 	leaves := make([]leaf.Leaf, len(blocks))
@@ -197,9 +201,11 @@ func (dst Destination) hash(ctx context.Context, blocks []int64) ([]leaf.Leaf, e
 	return leaves, nil
 }
 
-func appendLeaves(leaves []leaf.Leaf, data []byte) []leaf.Leaf {
-	for block := range slices.Chunk(data, leaf.BlockSize) {
-		leaves = append(leaves, leaf.Of(block))
+// leavesOf returns the leaves of data, which holds the given blocks.
+func (s *Source) leavesOf(blocks []int64, data []byte) []leaf.Leaf {
+	leaves := make([]leaf.Leaf, len(blocks))
+	for i, block := range blocks {
+		leaves[i] = s.scheme.Of(block, blockdiff.Block(data, i))
 	}
 	return leaves
 }

@@ -109,7 +109,7 @@ func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) er
 		return s.fetch(ctx, data, blocks)
 	}
 
-	missing, zero, err := s.differing(ctx, blocks, appendLeaves(nil, data))
+	missing, zero, err := s.differing(ctx, blocks, s.leavesOf(blocks, data))
 	if err != nil {
 		return err
 	}

@@ -96,6 +96,7 @@ func (s *Source) sumRequest(blocks []int64, mode Mode, span int) *rpc.SumBlocksR
 		Blocks: encodeRuns(runsOf(blocks)),
 		Span:   uint32(span),
 		Mode:   uint32(mode),
+		Scheme: rpc.FromScheme(s.scheme),
 	}
 }
 
@@ -235,6 +236,7 @@ func (s *Source) spans(ctx context.Context, blocks []int64, have []leaf.Leaf) (s
 		Volume: s.volume.UUID[:],
 		Blocks: encodeRuns(runsOf(blocks)),
 		Hashes: compress(hashes),
+		Scheme: rpc.FromScheme(s.scheme),
 	}
 
 	reply, err := rpc.NewBlocksClient(s.conn).CompareBlocks(ctx, request)
@@ -258,5 +260,5 @@ func (s *Source) Leaves() blockdiff.Source {
 }
 
 func (s *Source) leaves(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, error) {
-	return leafReader{remotePoints{rpc.NewProviderClient(s.conn)}, s.point, s.volume.UUID[:], Stored}.read(ctx, runs)
+	return leafReader{remotePoints{rpc.NewProviderClient(s.conn)}, s.point, s.volume.UUID[:], rpc.FromScheme(s.scheme), Stored}.read(ctx, runs)
 }

@@ -66,7 +66,7 @@ func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) 
 		return nil, err
 	}
 
-	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), Stored}.read(ctx, runs)
+	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), r.GetScheme(), Stored}.read(ctx, runs)
 	if err != nil {
 		return nil, err
 	}

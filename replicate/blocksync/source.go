@@ -31,6 +31,7 @@ type Source struct {
 	volume ident.VolumeID
 	size   int64
 	state  leaf.State
+	scheme leaf.Scheme // of state, and of all leaves that are compared
 	near   Reader
 	coding coding
 
@@ -52,7 +53,7 @@ const (
 // their context ends. near may be nil. Otherwise, its blocks are used instead of the provider's
 // where their hashes match, so it may have any content, and may change or fail.
 func SourceAt(conn grpc.ClientConnInterface, point ident.Point, v chain.VolumeState, near Reader) *Source {
-	return &Source{conn: conn, point: rpc.FromPoint(point), volume: v.Volume, size: v.Size, state: v.State, near: near}
+	return &Source{conn: conn, point: rpc.FromPoint(point), volume: v.Volume, size: v.Size, state: v.State, scheme: v.Scheme, near: near}
 }
 
 // NewSource is like SourceAt for the provider's description of a volume. Each of its calls fails
@@ -63,7 +64,13 @@ func NewSource(conn grpc.ClientConnInterface, point *rpc.Point, v *rpc.VolumeSta
 		return nil, fmt.Errorf("the provider describes volume %s without a valid ID and state hash", v.GetName())
 	}
 
+	scheme, err := rpc.ToScheme(v.GetScheme())
+	if err != nil {
+		return nil, err
+	}
+
 	return &Source{
+		scheme: scheme,
 		conn:   timeoutConn{conn, callTimeout},
 		point:  point,
 		volume: ident.VolumeID{UUID: id},
@@ -81,6 +88,7 @@ func (s *Source) WithTimeout(limit time.Duration) *Source {
 		volume: s.volume,
 		size:   s.size,
 		state:  s.state,
+		scheme: s.scheme,
 		near:   s.near,
 		coding: s.coding,
 	}
@@ -121,6 +129,9 @@ func (c timeoutConn) Invoke(ctx context.Context, method string, request, reply a
 
 // State returns the volume's state hash.
 func (s *Source) State() leaf.State { return s.state }
+
+// Scheme returns the leaf scheme in which the volume is compared.
+func (s *Source) Scheme() leaf.Scheme { return s.scheme }
 
 // Received returns the compressed size of the blocks that were fetched so far.
 func (s *Source) Received() int64 { return s.received.Load() }

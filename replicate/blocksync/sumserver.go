@@ -30,7 +30,7 @@ func (s Server) SumBlocks(ctx context.Context, r *rpc.SumBlocksRequest) (*rpc.Su
 		return nil, fmt.Errorf("%w: %d blocks in %d runs cannot be summed in spans of %d with mode %d", rpc.ErrBadRequest, runs.Len(), len(runs), span, mode)
 	}
 
-	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), mode}.read(ctx, runs)
+	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), r.GetScheme(), mode}.read(ctx, runs)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +52,7 @@ type leafReader struct {
 	points Points
 	point  *rpc.Point
 	volume []byte
+	scheme *rpc.LeafScheme
 	mode   Mode
 }
 
@@ -121,6 +122,7 @@ func (r leafReader) request(ctx context.Context, run target.Range, mode Mode) ([
 	reply, err := r.points.Leaves(ctx, &rpc.LeavesRequest{
 		Point:    r.point,
 		Volume:   r.volume,
+		Scheme:   r.scheme,
 		First:    uint64(run.Off),
 		Count:    uint32(run.Len),
 		Read:     mode == Computed,

@@ -28,7 +28,7 @@ type Destination struct {
 	Size     int64                           // bytes; at least that of the Source, beyond which it is zeroed
 	DataFrom func(off, end int64) int64      // as in SparseReader
 	Read     func(p []byte, off int64) error // after a target.MediumError, the range counts as different
-	Leaves   blockdiff.Source                // replaces Read if the leaves are stored
+	Leaves   blockdiff.Source                // replaces Read if the leaves are stored; they must have the Source's scheme
 
 	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil
 	// for zeroes, but not keep it.
@@ -142,7 +142,7 @@ func (s *Source) writeData(ctx context.Context, dst Destination, blocks []int64)
 	}
 
 	for i, b := range blocks {
-		state = state.Replace(s.volume, uint64(b), 0, leaf.Of(blockdiff.Block(data, i)))
+		state = state.Replace(s.volume, uint64(b), 0, s.scheme.Of(b, blockdiff.Block(data, i)))
 	}
 
 	for at, x := range pieces(blocks, dst.Size) {

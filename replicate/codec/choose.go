@@ -199,10 +199,10 @@ func (j *job) classifyWindow(i int, w *window, meta bool) error {
 		}
 
 		for k := at; k < end; k += blockSize {
-			if c.Whole {
-				j.blocks = append(j.blocks, wholeBlock(w.new[k:k+blockSize], meta))
+			if key := c.Scheme.KeyAt((w.off + int64(k)) / blockSize); c.Whole {
+				j.blocks = append(j.blocks, wholeBlock(key, w.new[k:k+blockSize], meta))
 			} else {
-				j.blocks = append(j.blocks, classifyBlock(w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
+				j.blocks = append(j.blocks, classifyBlock(key, w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
 			}
 		}
 	}

@@ -1,6 +1,9 @@
 package codec
 
-import "github.com/weirstor/weir/classify"
+import (
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/leaf"
+)
 
 // Classes compares old and new, the content of one range of a volume at two times. It calls emit,
 // in address order, for each run of changed leaf blocks of one class. The classes are those that a
@@ -11,7 +14,7 @@ func Classes(old, new []byte, off int64, m *classify.Map, emit func(off, n int64
 	for at := 0; at < len(new); at += blockSize {
 		end := min(at+blockSize, len(new))
 		kind, _ := m.RegionAt(off + int64(at))
-		blocks = append(blocks, classifyBlock(old[at:end], new[at:end], kind.IsMetadata()))
+		blocks = append(blocks, classifyBlock(leaf.Key{}, old[at:end], new[at:end], kind.IsMetadata()))
 	}
 
 	joinRuns(blocks)

@@ -21,6 +21,10 @@ type Target struct {
 	// Size returns the size in bytes of a volume at the epoch's end. Chunks beyond it are rejected
 	// before any work is done. If Size is nil, chunks up to MaxOffset are accepted.
 	Size func(ident.VolumeID) int64
+	// Scheme returns the leaf scheme that the epoch's commit has for a volume. It applies to the old
+	// leaves too, even if the previous point has another one. If Scheme is nil, all leaves are XXH3.
+	Scheme func(ident.VolumeID) leaf.Scheme
+
 	// Volumes lists the volumes of the epoch's commit, in any order. Short packs refer to them by
 	// number.
 	Volumes []ident.VolumeID
@@ -41,7 +45,7 @@ type Target struct {
 // ReadAt, are called only on the goroutine of Decode.
 type StoredView interface {
 	View
-	// Leaves sets out[i] to the leaf of block first+i.
+	// Leaves sets out[i] to the leaf of block first+i, in the scheme of Target.Scheme.
 	Leaves(first uint64, out []leaf.Leaf) error
 	// Waited reports whether the last ReadAt had to wait for a disk.
 	Waited() bool

@@ -42,13 +42,18 @@ func (b *block) dense() bool {
 	return span-b.changed <= span/mediumDensity
 }
 
-// classifyBlock compares the old and the new content of one block.
-func classifyBlock(old, new []byte, meta bool) block {
-	b := block{before: leaf.Of(old), after: leaf.Of(new)}
-	if b.before == b.after && bytes.Equal(old, new) {
-		b.unchanged = true
-		return b
+// classifyBlock compares the old and the new content of one block, and hashes them with key.
+func classifyBlock(key leaf.Key, old, new []byte, meta bool) block {
+	before := key.Of(old)
+	if bytes.Equal(old, new) {
+		return block{before: before, after: before, unchanged: true}
 	}
+	return changedBlock(before, key.Of(new), old, new, meta)
+}
+
+// changedBlock describes a block whose old and new content differ.
+func changedBlock(before, after leaf.Leaf, old, new []byte, meta bool) block {
+	b := block{before: before, after: after}
 
 	b.first = matchForward(old, new)
 	b.last = len(new) - matchBackward(old, new)
@@ -76,8 +81,8 @@ func classifyBlock(old, new []byte, meta bool) block {
 }
 
 // wholeBlock describes a block that is sent in full, because its old content is unknown.
-func wholeBlock(new []byte, meta bool) block {
-	b := block{class: classify.LargeData, last: len(new), changed: len(new), after: leaf.Of(new)}
+func wholeBlock(key leaf.Key, new []byte, meta bool) block {
+	b := block{class: classify.LargeData, last: len(new), changed: len(new), after: key.Of(new)}
 	switch {
 	case b.after == 0:
 		b.class = classify.ZeroBlock

@@ -154,7 +154,7 @@ func (j *job) begin() {
 	j.approx.start(j.numbered)
 	j.applySensitivity()
 
-	target := Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }}
+	target := Target{Old: j.oldView, Scheme: j.schemeOf, Volumes: j.volumes, Emit: func(Chunk) error { return nil }}
 	if j.resumable {
 		target.Leaf = j.noteVerified
 	}
@@ -182,6 +182,8 @@ func (j *job) release() {
 		j.endTurn()
 	}
 }
+
+func (j *job) schemeOf(v ident.VolumeID) leaf.Scheme { return j.changes[j.byID[v]].Scheme }
 
 func (j *job) oldView(v ident.VolumeID) View {
 	if i, ok := j.byID[v]; ok {

@@ -18,6 +18,14 @@ func (d *decoder) view(v int) View {
 	return d.views[v]
 }
 
+// scheme returns the leaf scheme of the current volume.
+func (d *decoder) scheme() leaf.Scheme {
+	if d.to.Scheme == nil {
+		return leaf.Scheme{}
+	}
+	return d.to.Scheme(d.table[d.volume])
+}
+
 // replaced returns the old leaves of the whole blocks at off that p spans. The result is valid
 // until the next call. It also reads the old content into p if needed is set, or if the leaves are
 // not available otherwise.
@@ -25,7 +33,8 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 	n := len(p) / blockSize
 	d.listed = slices.Grow(d.listed[:0], n)[:n]
 
-	if d.known != nil {
+	known := d.known != nil
+	if known {
 		d.known = d.known[copy(d.listed, d.known):]
 		if !needed {
 			return d.listed, nil
@@ -48,8 +57,8 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 		err = stored.Leaves(uint64(off/blockSize), d.listed)
 	default:
 		err = view.ReadAt(p, off)
-		for i := range d.listed {
-			d.listed[i] = leaf.Of(p[i*blockSize:][:blockSize])
+		if err == nil && !known {
+			d.listed = d.scheme().Append(d.listed[:0], off/blockSize, p)
 		}
 		if isStored && stored.Waited() {
 			d.prefetcher.advance(d.prefetch)

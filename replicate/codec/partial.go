@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/bits"
 
@@ -66,12 +67,15 @@ func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) 
 
 	for i, l := range before {
 		old, new := w.old[i*blockSize:][:blockSize], w.new[i*blockSize:][:blockSize]
+		after := c.Scheme.Of(w.off/blockSize+int64(i), new)
 		switch {
+		case l == after:
+			copy(old, new)
+			j.blocks = append(j.blocks, block{before: l, after: l, unchanged: true})
+			continue
 		case l == 0:
 			clear(old)
-		case l == leaf.Of(new):
-			copy(old, new)
-		case leaf.IsZero(new):
+		case after == 0:
 			complement(old, new)
 		default:
 			complement(old, new)
@@ -80,14 +84,10 @@ func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) 
 			}
 		}
 
-		b := classifyBlock(old, new, meta)
-		if b.unchanged && b.after != l { // a false match of a signature
+		if bytes.Equal(old, new) { // a false match of a signature
 			complement(old, new)
-			b = classifyBlock(old, new, meta)
 		}
-
-		b.before = l
-		j.blocks = append(j.blocks, b)
+		j.blocks = append(j.blocks, changedBlock(l, after, old, new, meta))
 	}
 
 	return nil

@@ -177,8 +177,9 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	}
 
 	d.results.add(d.new[at:])
+	scheme := d.scheme()
 	for i := int64(0); i < hull; i += blockSize {
-		d.pair(lo+i, before[i/blockSize], leaf.Of(d.new[at+int(i):][:blockSize]))
+		d.pair(lo+i, before[i/blockSize], scheme.Of((lo+i)/blockSize, d.new[at+int(i):][:blockSize]))
 	}
 
 	return used, nil
@@ -203,8 +204,9 @@ func (d *decoder) wholeChunk(c Chunk, t token) error {
 
 	d.chunks = append(d.chunks, decoded{chunk: c, whole: lit})
 	d.results.add(lit)
+	scheme := d.scheme()
 	for i := int64(0); i < c.Len; i += blockSize {
-		d.pair(c.Off+i, before[i/blockSize], leaf.Of(lit[i:i+blockSize]))
+		d.pair(c.Off+i, before[i/blockSize], scheme.Of((c.Off+i)/blockSize, lit[i:i+blockSize]))
 	}
 
 	return nil

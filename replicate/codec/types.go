@@ -28,7 +28,8 @@ type VolumeChange struct {
 	Extents []Extent      // sorted by Off, not overlapping, within Size
 	Old     View          // at the previous point
 	New     View          // at the epoch's end
-	State   leaf.State    // state hash of Old
+	State   leaf.State    // state hash of Old, in Scheme
+	Scheme  leaf.Scheme   // of all leaves of the epoch, old and new
 	Map     *classify.Map // file-system map; may be nil
 
 	// Whole encodes every block that the extents touch in full, even one that is zero. The decoder

@@ -77,10 +77,11 @@ func (m *Machine) Start(provider replicate.Provider) {
 func (m *Machine) Update(disk []byte, off, end int) {
 	have := make([]leaf.Leaf, (end-off)/leaf.BlockSize)
 	m.group.BeginRound()
-	m.must(m.Volume.Leaves(have, int64(off/leaf.BlockSize)))
+	scheme := m.Volume.Scheme()
+	m.must(m.Volume.Leaves(scheme, have, int64(off/leaf.BlockSize)))
 	for i, l := range have {
 		at := off + i*leaf.BlockSize
-		if block := disk[at:][:leaf.BlockSize]; leaf.Of(block) != l {
+		if block := disk[at:][:leaf.BlockSize]; scheme.Of(int64(at/leaf.BlockSize), block) != l {
 			m.must(m.Volume.WriteAt(block, int64(at), false))
 		}
 	}

@@ -24,7 +24,13 @@ type Reader interface {
 
 // Seed returns the seed of the signatures of a point. It differs between points, so that a false
 // match is not repeated.
-func Seed(p *rpc.Point) uint64 { return xxh3.Hash(p.GetDigest()) }
+// With a leaf key, no guest can compute it.
+func Seed(p *rpc.Point, key leaf.Key) uint64 {
+	if key.IsZero() {
+		return xxh3.Hash(p.GetDigest())
+	}
+	return uint64(key.Of(p.GetDigest()))
+}
 
 // Runs encodes ascending block numbers for a request.
 func Runs(blocks []int64) (runs []uint64) {
@@ -94,8 +100,14 @@ func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r lea
 			Volume: q.GetVolume(),
 			First:  r.First,
 			Count:  uint32(r.Count),
+			Scheme: q.GetScheme(),
 		})
 		return reply.GetLeaves(), err
+	}
+
+	scheme, err := rpc.ToScheme(q.GetScheme())
+	if err != nil {
+		return nil, err
 	}
 
 	off := int64(r.First) * leaf.BlockSize
@@ -107,7 +119,7 @@ func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r lea
 		Length: uint32(n),
 	})
 
-	seed := Seed(q.GetPoint())
+	seed := Seed(q.GetPoint(), scheme.Key)
 	for block := range slices.Chunk(reply.GetData(), leaf.BlockSize) {
 		switch block = append(block, leaf.ZeroPage[len(block):]...); {
 		case len(differing) > 0:

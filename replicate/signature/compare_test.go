@@ -40,7 +40,7 @@ func compareWithSample(t *testing.T, block []byte, oneStep bool) (Result, int) {
 	received := 0
 	results, err := Comparison{
 		New:  repeated{block: block},
-		Seed: Seed(nil),
+		Seed: Seed(nil, leaf.Key{}),
 		Ask: func(q *rpc.SignBlocksRequest) ([]byte, error) {
 			q.Outline = q.Outline && !oneStep
 			q.Size = 1 << 20
@@ -76,8 +76,8 @@ func TestTwoStepsFindAsMuchAsOne(t *testing.T) {
 }
 
 func TestEqualShortHashProvesNothing(t *testing.T) {
-	block, want := sample(), shortHash(sample(), 0, Seed(nil))
-	for i := uint64(0); i == 0 || shortHash(block, 0, Seed(nil)) != want; i++ {
+	block, want := sample(), shortHash(sample(), 0, Seed(nil, leaf.Key{}))
+	for i := uint64(0); i == 0 || shortHash(block, 0, Seed(nil, leaf.Key{})) != want; i++ {
 		binary.LittleEndian.PutUint64(block, i)
 	}
 	if got, _ := compareWithSample(t, block, false); got.Equal&1 != 0 {

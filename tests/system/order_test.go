@@ -263,7 +263,7 @@ func commit(t *testing.T, ctx context.Context, g *intercept.Group, rng *rand.Ran
 		p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
 		if err := g.MarkSent(e, p); err != nil {
 			t.Error(err)
-		} else if err := g.Committed(e, p, nil); err != nil {
+		} else if err := g.Committed(e, p, nil, nil); err != nil {
 			t.Error(err)
 		}
 

@@ -133,7 +133,7 @@ func saveDifferences(ctx context.Context, g *group.Group, v *intercept.Volume, b
 		o.backing = filepath.Base(path) + ".base"
 	}
 
-	local := blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(v.Leaves), DataFrom: v.DataFrom}
+	local := blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(there.Scheme, v.Leaves), DataFrom: v.DataFrom}
 	err := g.Remote.Source(base.Point, there, nil).Scan(ctx, blocksync.Comparison{Local: local}, func(b *blocksync.Batch) error {
 		for _, block := range b.Blocks {
 			if off := block * leaf.BlockSize; b.Differs(block) {

@@ -60,7 +60,7 @@ func (g *verification) judge(v *intercept.Volume, point ident.Point, out *api.Ve
 // checkLeaf returns damage if the leaf of the block at off is lost.
 func checkLeaf(v *intercept.Volume, off int64) error {
 	var l [1]leaf.Leaf
-	if err := v.Leaves(l[:], off/leaf.BlockSize); err != nil || l[0] != leaf.Bad {
+	if err := v.Leaves(v.Scheme(), l[:], off/leaf.BlockSize); err != nil || l[0] != leaf.Bad {
 		return err
 	}
 	return &target.MediumError{Off: off, Len: leaf.BlockSize, Err: intercept.ErrNotKept}

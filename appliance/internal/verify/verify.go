@@ -424,9 +424,9 @@ func occupiedFrom(v *intercept.Volume) func(off, end int64) int64 {
 // leaves, which rounds compare with the machine.
 func (g *verification) ownLeaves(v *intercept.Volume, size int64, res *api.VerifyVolume) blockdiff.Source {
 	if g.path.LocalCopy() != intercept.FullCopy {
-		return blockdiff.Stored(v.Leaves)
+		return blockdiff.Stored(v.Scheme(), v.Leaves)
 	}
-	return blockdiff.Hashed(func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, size, make([]byte, blockdiff.RunBytesMax))
+	return blockdiff.Hashed(v.Scheme(), func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, size, make([]byte, blockdiff.RunBytesMax))
 }
 
 // noteDamage records in res that one side cannot read some of its content.

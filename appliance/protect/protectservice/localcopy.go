@@ -180,7 +180,7 @@ func (m *machine) changesOf(v *intercept.Volume, p []byte, off int64) (changes [
 	if err := m.checkWholeBlocks(v, off, int64(len(p))); err != nil {
 		return nil, 0, err
 	}
-	if err := v.Leaves(have, off/leaf.BlockSize); err != nil {
+	if err := v.Leaves(v.Scheme(), have, off/leaf.BlockSize); err != nil {
 		return nil, 0, err
 	}
 
@@ -215,11 +215,11 @@ func (m *machine) restoreLeaves(ctx context.Context) {
 		point := m.path.Ledger().Committed
 		there, err := m.sys.CommittedVolume(ctx, v)
 		if err == nil {
-			err = v.RestoreLeaves(point, func(first, count int64) ([]leaf.Leaf, error) {
+			err = v.RestoreLeaves(point, func(scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error) {
 				m.touch()
 				ctx, cancel := context.WithTimeout(ctx, beginPatience)
 				defer cancel()
-				return there.Leaves()(ctx, first, count)
+				return there.In(scheme).Leaves()(ctx, first, count)
 			})
 		}
 

@@ -278,7 +278,7 @@ func (r *rig) commit() uint64 {
 			return uint64(r.path.Ledger().Committed.End)
 		}
 		p := ident.Point{Group: r.path.ID(), Timeline: r.path.Timeline(), End: e.End()}
-		err = errors.Join(r.path.MarkSent(e, p), r.path.Committed(e, p, nil))
+		err = errors.Join(r.path.MarkSent(e, p), r.path.Committed(e, p, nil, nil))
 		e.Release()
 		r.must(err)
 	}

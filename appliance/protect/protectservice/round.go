@@ -275,7 +275,7 @@ func (m *machine) chunkHash(v *intercept.Volume, buf []byte, off int64) (hash ui
 	switch m.path.LocalCopy() {
 	case intercept.HashesOnly:
 		leaves := make([]leaf.Leaf, blockdiff.Blocks(int64(len(buf))))
-		if v.Leaves(leaves, off/leaf.BlockSize) == nil && !slices.Contains(leaves, leaf.Bad) {
+		if v.Leaves(v.Scheme(), leaves, off/leaf.BlockSize) == nil && !slices.Contains(leaves, leaf.Bad) {
 			return protect.HashOfLeaves(leaves), false
 		}
 	case intercept.Refilling:

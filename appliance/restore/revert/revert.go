@@ -218,7 +218,7 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Re
 	}
 
 	for {
-		if _, err := x.g.Remote.Leaves(ctx, kept.Point, kept.Volumes[0].Volume, 0, 1); !errors.Is(err, rpc.ErrNotIngested) {
+		if _, err := x.g.Remote.Leaves(ctx, kept.Point, kept.Volumes[0].Volume, kept.Volumes[0].Scheme, 0, 1); !errors.Is(err, rpc.ErrNotIngested) {
 			return kept, apierr.FromCluster(err)
 		}
 		x.report(api.Progress{What: fmt.Sprintf("waiting for the provider to ingest point %d", kept.Point.End)})

@@ -32,7 +32,7 @@ func (h oldHashes) Find(v intercept.OriginVolume) (_ blocksync.Local, ok bool) {
 	if old == nil || old.Load() != nil {
 		return blocksync.Local{}, false
 	}
-	return blocksync.Local{Size: v.Size, Leaves: blockdiff.Stored(old.Leaves), DataFrom: old.DataFrom}, true
+	return blocksync.Local{Size: v.Size, Leaves: blockdiff.Stored(v.Scheme, old.Leaves), DataFrom: old.DataFrom}, true
 }
 
 func (h oldHashes) Close() {

@@ -26,7 +26,7 @@ func (pb *pointBuilder) notePoison(v *newVolume, i uint64, before, after leaf.Le
 		c.removed.Add(i)
 	}
 	if data == nil && after != 0 && c.whole == 0 {
-		c.whole = poison.BlockLeaf(v.id)
+		c.whole = poison.BlockLeaf(v.id, leaf.Key{})
 	}
 
 	if _, n := poison.Find(v.id, data); n > 0 || after != 0 && after == c.whole {

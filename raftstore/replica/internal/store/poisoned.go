@@ -141,7 +141,7 @@ func (p *Poisoned) store(known *poisonedBlocks) error {
 func everyVolume(db *index.DB) (*poisonedBlocks, error) {
 	all := new(poisonedBlocks)
 	err := db.Volumes.Names(func(_ ident.GroupID, v index.Volume) {
-		all.Volumes, all.Leaves = append(all.Volumes, v.ID.UUID), append(all.Leaves, poison.BlockLeaf(v.ID))
+		all.Volumes, all.Leaves = append(all.Volumes, v.ID.UUID), append(all.Leaves, poison.BlockLeaf(v.ID, leaf.Key{}))
 	})
 	slices.Sort(all.Leaves)
 	return all, err
@@ -165,7 +165,7 @@ func (p *Poisoned) Add(v ident.VolumeID, leaves []leaf.Leaf) error {
 		now.Volumes = append(slices.Clone(now.Volumes), v.UUID)
 	}
 	if len(now.Leaves) >= poisonLeavesMax {
-		leaves = []leaf.Leaf{poison.BlockLeaf(v)}
+		leaves = []leaf.Leaf{poison.BlockLeaf(v, leaf.Key{})}
 	}
 
 	now.Leaves = slices.Compact(slices.Sorted(slices.Values(slices.Concat(now.Leaves, leaves))))
