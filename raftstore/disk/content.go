@@ -23,6 +23,7 @@ type Content interface {
 	Number() uint64
 	Size() int64 // bytes
 	State() leaf.State
+	Scheme() leaf.Scheme // of State, and of the leaves that Blocks returns
 
 	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes. It returns ErrLost
 	// if a block is lost.
@@ -59,7 +60,7 @@ type Volume interface {
 	At(p ident.Point) (Content, error)
 
 	// Changed calls f, in ascending order, with runs of blocks that cover all differences between
-	// from and to. A nil from stands for a volume of zeroes.
+	// from and to, including those of the leaves alone. A nil from stands for a volume of zeroes.
 	Changed(from, to Content, f func(first, count uint64) error) error
 }
 

@@ -105,9 +105,34 @@ func clip(data []byte, block uint64, size int64) []byte {
 	return data[:max(0, min(int64(len(data)), size-int64(block)*leaf.BlockSize))]
 }
 
+// hasher computes the leaves of a volume at one point.
+type hasher struct {
+	scheme leaf.Scheme
+	size   int64 // bytes
+}
+
+// hasherOf returns the hasher of c, which is nil for an empty volume.
+func hasherOf(c Content) hasher {
+	if c == nil {
+		return hasher{}
+	}
+	return hasher{scheme: c.Scheme(), size: c.Size()}
+}
+
+// leafOf returns the leaf that a block would have with the given data.
+func (h hasher) leafOf(block uint64, data []byte) leaf.Leaf {
+	return h.scheme.Of(int64(block), clip(data, block, h.size))
+}
+
 // walk calls f for each of the blocks, with its description at point c and the leaf of its data on
 // the disk.
 func (k *copier) walk(ctx context.Context, blocks ranges.Set, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
+	h := hasherOf(c)
+	return k.walkData(ctx, blocks, c, func(block uint64, want BlockInfo, data []byte) { f(block, want, h.leafOf(block, data)) })
+}
+
+// walkData is like walk, but passes the data, which is valid only during the call.
+func (k *copier) walkData(ctx context.Context, blocks ranges.Set, c Content, f func(block uint64, want BlockInfo, data []byte)) error {
 	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
 	defer done()
 
@@ -124,8 +149,7 @@ func (k *copier) walk(ctx context.Context, blocks ranges.Set, c Content, f func(
 		}
 
 		for i := range n {
-			data := buf[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-			f(first+i, want[i], leaf.Of(clip(data, first+i, c.Size())))
+			f(first+i, want[i], buf[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
 		}
 
 		return nil

@@ -165,6 +165,11 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 		return d.resync(ctx, v, to)
 	}
 
+	if len(p.collided) > 0 {
+		d.opt.Logger.Warn("the standby disk has wrong blocks that their unkeyed hashes did not reveal; they are being rewritten",
+			"blocks", p.collided.Len(), "first_offset", p.collided[0].Off*leaf.BlockSize)
+	}
+
 	if len(p.blocks) == 0 && d.skipTo(to) {
 		return nil
 	}
@@ -239,6 +244,7 @@ func (d *Disk) finish(to Content, p *plan) error {
 	d.watch.fresh()
 	holds := d.side.To
 	holds.State = state
+	holds.Scheme = schemeIDOf(to.Scheme())
 	return d.markClean(holds)
 }
 
@@ -494,5 +500,12 @@ func (d *Disk) newSidecar(p phase, from, to mark) *sidecar {
 }
 
 func markOf(c Content) mark {
-	return mark{Known: true, Number: c.Number(), Point: c.Point(), Size: c.Size(), State: c.State()}
+	return mark{
+		Known:  true,
+		Number: c.Number(),
+		Point:  c.Point(),
+		Size:   c.Size(),
+		State:  c.State(),
+		Scheme: schemeIDOf(c.Scheme()),
+	}
 }

@@ -19,17 +19,17 @@ type lostBlocks struct {
 	blocks ranges.Set
 }
 
-// leafOf returns the leaf of a poisoned block in a volume of size bytes.
-func (l *lostBlocks) leafOf(block uint64, size int64) leaf.Leaf {
-	data := clip(make([]byte, leaf.BlockSize), block, size)
+// leafOf returns the leaf of a poisoned block.
+func (l *lostBlocks) leafOf(block uint64, h hasher) leaf.Leaf {
+	data := clip(make([]byte, leaf.BlockSize), block, h.size)
 	poison.Fill(l.volume, data)
-	return leaf.Of(data)
+	return h.leafOf(block, data)
 }
 
 // explains reports whether got, the leaf of a block on the disk, is that of the poison which Weir
 // has written there.
-func (l *lostBlocks) explains(block uint64, size int64, got leaf.Leaf) bool {
-	return l.blocks.Touches(blockRange(block, 1)...) && got == l.leafOf(block, size)
+func (l *lostBlocks) explains(block uint64, h hasher, got leaf.Leaf) bool {
+	return l.blocks.Touches(blockRange(block, 1)...) && got == l.leafOf(block, h)
 }
 
 // stateOf returns the state hash of a disk that holds c apart from the lost blocks.
@@ -39,7 +39,7 @@ func (l *lostBlocks) stateOf(c Content) (leaf.State, error) {
 		want := make([]BlockInfo, count)
 		err := c.Blocks(first, want)
 		for i := range count {
-			state = state.Replace(l.volume, first+i, want[i].Leaf, l.leafOf(first+i, c.Size()))
+			state = state.Replace(l.volume, first+i, want[i].Leaf, l.leafOf(first+i, hasherOf(c)))
 		}
 		return err
 	})
@@ -59,7 +59,7 @@ func (k *copier) gatherAroundLoss(to Content, first uint64, b []byte) error {
 
 	for i := range want {
 		block, data := int64(first)+int64(i), b[i*leaf.BlockSize:min((i+1)*leaf.BlockSize, len(b))]
-		if leaf.Of(data) == want[i].Leaf {
+		if to.Scheme().Of(block, data) == want[i].Leaf {
 			continue
 		}
 		if err := to.ReadAt(data, block*leaf.BlockSize); errors.Is(err, ErrLost) {
@@ -106,7 +106,7 @@ func (d *Disk) Refill(ctx context.Context, v Volume) error {
 func (d *Disk) refillStep(ctx context.Context, c Content, blocks ranges.Set) error {
 	p, buf := &plan{}, make([]byte, leaf.BlockSize)
 	err := d.copier.walk(ctx, blocks, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
-		if got == want.Leaf || d.copier.lost.explains(block, c.Size(), got) && c.ReadAt(buf, int64(block)*leaf.BlockSize) == nil {
+		if got == want.Leaf || d.copier.lost.explains(block, hasherOf(c), got) && c.ReadAt(buf, int64(block)*leaf.BlockSize) == nil {
 			p.add(block, want.Class)
 		}
 	})

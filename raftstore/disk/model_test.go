@@ -15,7 +15,9 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/crc32c"
 	"github.com/weirstor/weir/target/ranges"
 )
 
@@ -27,8 +29,9 @@ type history struct {
 	volume ident.VolumeID
 	rng    *rand.Rand
 	points []*moment
-	head   int        // index of the point that Newest returns; -1 for none
-	lost   ranges.Set // bytes that cannot be read at any point
+	head   int         // index of the point that Newest returns; -1 for none
+	lost   ranges.Set  // bytes that cannot be read at any point
+	scheme leaf.Scheme // of the next point
 }
 
 // moment is one point of a history.
@@ -37,6 +40,7 @@ type moment struct {
 	number  uint64
 	point   ident.Point
 	content []byte
+	scheme  leaf.Scheme
 	gone    bool
 }
 
@@ -56,6 +60,7 @@ func (h *history) add(content []byte) *moment {
 		h:       h,
 		number:  n,
 		content: bytes.Clone(content),
+		scheme:  h.scheme,
 		point: ident.Point{
 			Group:    h.group,
 			Timeline: ident.Timeline{UUID: ident.UUID{1}},
@@ -109,13 +114,13 @@ func (h *history) At(p ident.Point) (Content, error) {
 
 func (h *history) Changed(from, to Content, f func(first, count uint64) error) error {
 	t := to.(*moment)
-	var old []byte
-	if o, ok := from.(*moment); ok {
-		old = o.content
+	old, ok := from.(*moment)
+	if !ok {
+		old = &moment{}
 	}
 
 	for i := uint64(0); i*leaf.BlockSize < uint64(len(t.content)); i++ {
-		if blockOf(old, i) != blockOf(t.content, i) || len(old) != len(t.content) {
+		if old.leafOf(i) != t.leafOf(i) || old.stored(i) != t.stored(i) || old.Size() != t.Size() {
 			if err := f(i, 1); err != nil {
 				return err
 			}
@@ -125,18 +130,28 @@ func (h *history) Changed(from, to Content, f func(first, count uint64) error) e
 	return nil
 }
 
-func blockOf(c []byte, i uint64) leaf.Leaf {
-	off := min(i*leaf.BlockSize, uint64(len(c)))
-	return leaf.Of(c[off:min(off+leaf.BlockSize, uint64(len(c)))])
+func (m *moment) block(i uint64) []byte {
+	off := min(i*leaf.BlockSize, uint64(len(m.content)))
+	return m.content[off:min(off+leaf.BlockSize, uint64(len(m.content)))]
 }
 
-func (m *moment) Point() ident.Point { return m.point }
-func (m *moment) Number() uint64     { return m.number }
-func (m *moment) Size() int64        { return int64(len(m.content)) }
+func (m *moment) leafOf(i uint64) leaf.Leaf { return m.scheme.Of(int64(i), m.block(i)) }
+
+// stored returns a location that differs for different content, even if the leaves are equal.
+func (m *moment) stored(i uint64) index.Loc {
+	var loc index.Loc
+	loc.Pack = crc32c.Sum(bytes.TrimRight(m.block(i), "\x00"))
+	return loc
+}
+
+func (m *moment) Scheme() leaf.Scheme { return m.scheme }
+func (m *moment) Point() ident.Point  { return m.point }
+func (m *moment) Number() uint64      { return m.number }
+func (m *moment) Size() int64         { return int64(len(m.content)) }
 
 func (m *moment) State() (s leaf.State) {
 	for i := uint64(0); i*leaf.BlockSize < uint64(len(m.content)); i++ {
-		s = s.Replace(m.h.volume, i, 0, blockOf(m.content, i))
+		s = s.Replace(m.h.volume, i, 0, m.leafOf(i))
 	}
 	return s
 }
@@ -154,7 +169,8 @@ func (m *moment) ReadAt(p []byte, off int64) error {
 
 func (m *moment) Blocks(first uint64, out []BlockInfo) error {
 	for i := range out {
-		out[i] = BlockInfo{Leaf: blockOf(m.content, first+uint64(i)), Class: classify.Class(1 + (first+uint64(i))%4)}
+		block := first + uint64(i)
+		out[i] = BlockInfo{Leaf: m.leafOf(block), Class: classify.Class(1 + block%4), Stored: m.stored(block)}
 	}
 	return nil
 }

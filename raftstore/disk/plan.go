@@ -22,6 +22,7 @@ type plan struct {
 	important uint64     // number of changed blocks that hold metadata, or a small or medium change
 	bridges   ranges.Set // unchanged blocks that are rewritten to join writes; the disk already matches the point there
 	foreign   ranges.Set // blocks with unexpected content on the disk
+	collided  ranges.Set // changed blocks whose content on the disk has the same unkeyed leaf as the right content
 }
 
 func (p *plan) add(block uint64, c classify.Class) {
@@ -42,7 +43,7 @@ func (p *plan) written() ranges.Set {
 // difference finds the blocks in which two points differ, and checks that the disk matches from in
 // those blocks.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
-	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
+	c := &comparison{k: k, from: from, to: to, oldHasher: hasherOf(from), newHasher: hasherOf(to), plan: &plan{}}
 	k.job.setPriority(small)
 	err := v.Changed(from, to, func(first, count uint64) error {
 		return eachStep(blockRange(first, count), func(first, count uint64) error { return c.add(ctx, first, count) })
@@ -69,6 +70,8 @@ type comparison struct {
 	dense    bool        // the disk has allocated zeroes, so asking for holes is pointless
 	cold     int         // number of further runs to prefetch, because a read has waited for the disk
 	misses   vfs.MissDetector
+
+	oldHasher, newHasher hasher // of from and to
 }
 
 // add queues blocks for comparison. Calls must be in ascending order.
@@ -184,23 +187,8 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	}
 
 	before := c.priority()
-	size := int64(0)
-	if c.from != nil {
-		size = c.from.Size()
-	}
-
 	for i := range is {
-		block, data := first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]
-		if was[i].sameAs(is[i]) {
-			c.plan.bridges.Add(int64(block), 1)
-			c.bridged++
-		} else {
-			c.plan.add(block, is[i].Class)
-		}
-		if got := leaf.Of(clip(data, block, size)); got != was[i].Leaf && leaf.Of(clip(data, block, c.to.Size())) != is[i].Leaf &&
-			!c.k.lost.explains(block, size, got) {
-			c.plan.foreign.Add(int64(block), 1)
-		}
+		c.compareBlock(first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize], was[i], is[i])
 	}
 
 	c.found += uint64(len(is))
@@ -208,6 +196,49 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 		c.k.job.setPriority(now)
 	}
 	return nil
+}
+
+// compareBlock adds a block to the plan, given its data on the disk.
+func (c *comparison) compareBlock(block uint64, data []byte, was, is BlockInfo) {
+	// A conversion changes the leaf of a block, but usually not its content. Only the keyed leaf
+	// proves that the disk has that content.
+	converted := c.converts(block)
+	if converted && c.newHasher.leafOf(block, data) == is.Leaf {
+		return
+	}
+
+	if was.sameAs(is) {
+		c.plan.bridges.Add(int64(block), 1)
+		c.bridged++
+	} else {
+		c.plan.add(block, is.Class)
+	}
+
+	got := c.oldHasher.leafOf(block, data)
+	switch {
+	case got == was.Leaf:
+		if converted && c.hasOldLeaf(block, got) {
+			c.plan.collided.Add(int64(block), 1)
+		}
+	case c.k.lost.explains(block, c.oldHasher, got):
+	case converted || c.newHasher.leafOf(block, data) != is.Leaf:
+		c.plan.foreign.Add(int64(block), 1)
+	}
+}
+
+// converts reports whether a block gets a keyed leaf in this change. It is false for a block that
+// the volume's growth affects, because Disk.grow zeroes such a block unless it is written.
+func (c *comparison) converts(block uint64) bool {
+	key := c.newHasher.scheme.KeyAt(int64(block))
+	grows := c.newHasher.size > c.oldHasher.size && int64(block+1)*leaf.BlockSize > c.oldHasher.size
+	return !key.IsZero() && key != c.oldHasher.scheme.KeyAt(int64(block)) && !grows
+}
+
+// hasOldLeaf reports whether the new content of a block has the leaf l in the old scheme. The result
+// is only logged, so an unreadable block is no error here.
+func (c *comparison) hasOldLeaf(block uint64, l leaf.Leaf) bool {
+	data := make([]byte, leaf.BlockSize)
+	return l != 0 && c.to.ReadAt(data, int64(block)*leaf.BlockSize) == nil && c.oldHasher.leafOf(block, data) == l
 }
 
 // priority returns the priority of the part of the change that has been found.
@@ -264,7 +295,7 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) 
 
 	for _, r := range bridges {
 		lo, hi := max(uint64(r.Off), first), min(uint64(r.End()), end)
-		if lo >= hi || !matches(b[at(lo):at(hi)], is[lo-from:hi-from]) {
+		if lo >= hi || !matches(to.Scheme(), lo, b[at(lo):at(hi)], is[lo-from:hi-from]) {
 			continue
 		}
 		if err := read(lo); err != nil {
@@ -276,13 +307,13 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) 
 	return read(end)
 }
 
-// matches reports whether the blocks in b have the leaves listed in is.
-func matches(b []byte, is []BlockInfo) bool {
+// matches reports whether the blocks in b, which begin with first, have the leaves listed in is.
+func matches(scheme leaf.Scheme, first uint64, b []byte, is []BlockInfo) bool {
 	if len(b) != len(is)*leaf.BlockSize {
 		return false
 	}
 	for i := range is {
-		if leaf.Of(b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]) != is[i].Leaf {
+		if scheme.Of(int64(first)+int64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]) != is[i].Leaf {
 			return false
 		}
 	}

@@ -19,17 +19,30 @@ func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 	var state leaf.State
 	d.watch.fresh()
 
+	// The new group may have converted more blocks than the sidecar's state hash covers.
+	oldScheme, known := was.Scheme.withKey(to.Scheme().Key)
+	if !known {
+		was.State = leaf.State{}
+	}
+	oldHasher, newHasher := hasher{scheme: oldScheme, size: to.Size()}, hasherOf(to)
+	converted := oldScheme.Differs(to.Scheme())
+
 	blocks, err := d.copier.occupied(ctx, v, to)
 	if err != nil {
 		return err
 	}
 
-	err = d.copier.walk(ctx, blocks, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
-		if int64(block)*leaf.BlockSize < was.Size {
-			state = state.Replace(d.spec.Volume, block, 0, got)
-		}
+	err = d.copier.walkData(ctx, blocks, to, func(block uint64, want BlockInfo, data []byte) {
+		got := newHasher.leafOf(block, data)
 		if want.Leaf != got {
 			p.add(block, want.Class)
+		}
+
+		if converted.Contains(int64(block)) {
+			got = oldHasher.leafOf(block, data)
+		}
+		if int64(block)*leaf.BlockSize < was.Size {
+			state = state.Replace(d.spec.Volume, block, 0, got)
 		}
 	})
 	if err != nil {

@@ -41,6 +41,24 @@ type mark struct {
 	Point  ident.Point // if zero and Known is set, the disk is all zeroes
 	Size   int64       // bytes
 	State  leaf.State  // the state hash of the disk's content; stored only for a clean disk, and absent in older sidecars
+	Scheme schemeID    // of State
+}
+
+// schemeID identifies a leaf scheme without revealing its key, because a sidecar lies beside a file
+// that other programs read. The zero value is XXH3.
+type schemeID struct {
+	Fingerprint uint64
+	Boundary    int64
+}
+
+func schemeIDOf(s leaf.Scheme) schemeID {
+	return schemeID{Fingerprint: s.Key.Fingerprint(), Boundary: s.Boundary}
+}
+
+// withKey returns the scheme that id identifies. ok is false if that has another key.
+func (id schemeID) withKey(key leaf.Key) (s leaf.Scheme, ok bool) {
+	s = key.Below(id.Boundary)
+	return s, schemeIDOf(s) == id
 }
 
 // sidecar is the identity and state of a disk.
@@ -102,6 +120,8 @@ func (s *sidecar) encode() []byte {
 	to := s.To
 	if s.Phase == phaseClean {
 		to.Point.Timeline.UUID = s.From.State.Bytes()
+		binary.LittleEndian.PutUint64(to.Point.Digest[1:], s.From.Scheme.Fingerprint)
+		binary.LittleEndian.PutUint64(to.Point.Digest[9:], uint64(s.From.Scheme.Boundary))
 	}
 
 	b = to.append(s.From.append(b))
@@ -154,6 +174,9 @@ func decodeSidecar(b []byte) (*sidecar, error) {
 
 	if s.Phase == phaseClean {
 		s.From.State, s.To.Point.Timeline = leaf.StateOf(s.To.Point.Timeline.UUID), ident.Timeline{}
+		s.From.Scheme.Fingerprint = binary.LittleEndian.Uint64(s.To.Point.Digest[1:])
+		s.From.Scheme.Boundary = int64(binary.LittleEndian.Uint64(s.To.Point.Digest[9:]))
+		clear(s.To.Point.Digest[1:17])
 		if s.To.Point == (ident.Point{Group: s.Group}) { // there is no stamp
 			s.To.Point = ident.Point{}
 		}

@@ -59,7 +59,7 @@ func (v *thin) Blocks(first uint64, out []BlockInfo) error {
 	clear(out)
 	for _, b := range v.blocks {
 		if b >= first && b-first < uint64(len(out)) {
-			out[b-first].Leaf = leaf.Of(thinBlock)
+			out[b-first].Leaf = leaf.Key{}.Of(thinBlock)
 		}
 	}
 	return nil

@@ -101,7 +101,7 @@ func (d *Disk) compareWith(ctx context.Context, v Volume, c Content) (Report, *p
 			off := int64(block) * leaf.BlockSize
 			r.Differing++
 			r.Differences = appendRange(r.Differences, off, min(leaf.BlockSize, c.Size()-off))
-			if !d.copier.lost.explains(block, c.Size(), got) {
+			if !d.copier.lost.explains(block, hasherOf(c), got) {
 				p.add(block, want.Class)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // volume implements disk.Volume: it gives package disk the points of a follower's volume.
@@ -49,7 +50,11 @@ func (v *volume) content(h *store.Point) *content {
 		return true
 	}
 
-	return &content{stored: h, view: v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls()}
+	return &content{
+		stored: h,
+		volume: *h.State(spec.Volume),
+		view:   v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls(),
+	}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {
@@ -83,6 +88,7 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 // needs it.
 type content struct {
 	stored *store.Point
+	volume chain.VolumeState // as the point's commit lists it
 	view   *store.View
 }
 
@@ -92,14 +98,9 @@ func (c *content) Number() uint64 { return c.stored.Number }
 
 func (c *content) Size() int64 { return c.view.Size() }
 
-func (c *content) State() leaf.State {
-	for i := range c.stored.Volumes {
-		if c.stored.Volumes[i].Number == c.view.Volume() {
-			return c.stored.State(c.stored.Volumes[i].ID).State
-		}
-	}
-	return leaf.State{}
-}
+func (c *content) State() leaf.State { return c.volume.State }
+
+func (c *content) Scheme() leaf.Scheme { return c.volume.Scheme }
 
 func (c *content) ReadAt(p []byte, off int64) error {
 	err := c.view.ReadAt(p, off)
