@@ -99,6 +99,7 @@ func (n *Node) open() error {
 		ReserveBytes: o.ReserveBytes,
 		OrphanAge:    o.orphanAge,
 		KeepLastSet:  o.keepLastSet,
+		MayGoBack:    o.MayGoBack,
 		Damages:      func() []*rpc.Damage { return n.services.scrubs.Damages() },
 	}, n.log)
 

@@ -21,12 +21,21 @@ const (
 	LevelEncrypted = 4 // encrypted objects
 	LevelLocks     = 5 // locks, per-minute retention, time shifts, certificate rights; enabled by meta.Upgrade
 
-	Level = meta.LevelJournal // the level of this build; also enabled by meta.Upgrade
+	Level = meta.LevelKeyed // the level of this build
 
-	// automaticLevel is the highest level that the leader enables unasked. It is that of the
-	// previous release, to which a cluster can therefore go back until it uses a later level.
+	// automaticLevel is the highest level that the leader enables as soon as the members support it.
+	// It is that of the previous release, to which a cluster can go back until it has a leaf key.
 	automaticLevel = meta.LevelJournal
 )
+
+// ReportedLevel returns the level that a daemon of this build reports. mayGoBack says that it may
+// still return to the previous release by itself, as an appliance on trial does.
+func ReportedLevel(mayGoBack bool) uint32 {
+	if mayGoBack {
+		return automaticLevel
+	}
+	return Level
+}
 
 // OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.
 const OldKeepLast = 24

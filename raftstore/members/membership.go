@@ -236,7 +236,7 @@ func (ms *Membership) InitCluster() error {
 }
 
 // Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the
-// voters, updates the roster, removes dead members and raises the feature level.
+// voters, updates the roster, removes dead members, raises the feature level and creates the leaf key.
 func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
 	votersErr := ms.adjustVoters()
@@ -247,5 +247,8 @@ func (ms *Membership) Maintain(ctx context.Context) {
 	}
 	if err := ms.levels.upgrade(automaticLevel); err != nil {
 		ms.log.Debug("cannot raise the cluster's metadata level", "err", err)
+	}
+	if err := ms.levels.maintainLeafKey(); err != nil {
+		ms.log.Info("cannot create the cluster's leaf key", "err", err)
 	}
 }

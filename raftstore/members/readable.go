@@ -96,6 +96,13 @@ func (r Readability) Unverified() time.Duration {
 	return 0
 }
 
+// Lags reports whether the node is failing to ingest a group's points, or is slow to do so.
+func (r Report) Lags(group ident.GroupID) bool {
+	m := r.groups[group]
+	failing := len(m.GetStuck()) > 0 || isStalled(m) || m.GetError() != ""
+	return failing || m.GetBehind() > 0 || time.Duration(m.GetWaitingMs())*time.Millisecond >= unverifiedMin
+}
+
 // Verified reports whether a reachable replica has ingested and verified the point with the number,
 // or a later one.
 func (r Readability) Verified(number uint64) bool {

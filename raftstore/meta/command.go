@@ -80,6 +80,8 @@ const (
 	KindSetJournalRule     Kind = 160
 	KindSetJournalDefaults Kind = 161
 	KindInsertPoint        Kind = 162
+
+	KindSetLeafKey Kind = 170
 )
 
 // Command is one change of the State.
@@ -191,6 +193,8 @@ func (*Assign) Kind() Kind       { return KindAssign }
 
 func newCommand(k Kind) Command {
 	switch k {
+	case KindSetLeafKey:
+		return &SetLeafKey{}
 	case KindSetJournalRule:
 		return &SetJournalRule{}
 	case KindSetJournalDefaults:

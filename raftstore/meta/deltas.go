@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -91,12 +92,27 @@ func (ps *Points) insert(p point) packedPoint {
 	if next, ok := ps.tree.SeekNext(key); ok { // out of order, which a damaged store can cause
 		ps.setCommit(next, ps.fullCommit(next))
 	} else if last, ok := ps.tree.Back(); ok && packedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
-		p.commit = string(chain.Delta([]byte(whole), []byte(ps.entry(last).Data)))
+		p.commit = storedForm(whole, ps.entry(last).Data)
 	}
 	s := ps.pack(p)
 	ps.tree.Set(s)
 	ps.newest = newest{s, whole, sha256.Sum256([]byte(whole))}
 	return s
+}
+
+// storedWholeBelow is the length in bytes from which a commit may be stored as a delta.
+const storedWholeBelow = 512
+
+// storedForm returns whole, or its delta against before. It does not use a delta merely to omit the
+// key, because every read of the commit would then go back to the start of its chain.
+func storedForm(whole, before string) string {
+	if len(whole) < storedWholeBelow {
+		return whole
+	}
+	if delta := chain.Delta([]byte(whole), []byte(before)); len(whole)-len(delta) > leaf.KeyBytes {
+		return string(delta)
+	}
+	return whole
 }
 
 // newest caches the full commit of the point inserted last, because every commit and status request

@@ -11,7 +11,7 @@ import (
 // each group's name, owner, retention rule, quota and lock, and the names, pins, times and machine
 // definitions of its points. RecoveryInput needs this metadata to know which points must be kept
 // after a recovery. The result also has the recovery plans, the ballots, the records of machines
-// and hosts, and the tombstones of deleted groups.
+// and hosts, the tombstones of deleted groups, and the leaf key.
 func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
@@ -19,6 +19,7 @@ func (s *State) GroupMetadata() *State {
 	c.defaults, c.rules, c.quotas = s.defaults, cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
 	c.hosts, c.deleted, c.lastOwners = cloneMap(s.hosts), cloneMap(s.deleted), cloneMap(s.lastOwners)
+	c.leafKey = s.leafKey
 
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)

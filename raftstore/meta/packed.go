@@ -23,10 +23,10 @@ type point struct {
 // layout of data is:
 //
 //	uvarint   number
-//	byte      form
-//	svarint   time; in formShort, relative to the commit's time
+//	byte      formWhole, or for the short form the commit's version
+//	svarint   time; in the short form, relative to the commit's time
 //	          formWhole: the commit or delta
-//	          formShort: the commit without its first commitHeadBytes, which follow from group and timeline
+//	          short form: the commit without its first commitHeadBytes, which follow from group and timeline
 type packedPoint struct {
 	end      ident.Seq
 	data     string
@@ -36,7 +36,6 @@ type packedPoint struct {
 
 const (
 	formWhole = 0
-	formShort = 1
 
 	shortBelow = 4096 // bytes; a longer commit would save little, and be copied whenever its time is read
 )
@@ -62,16 +61,15 @@ func (ps *Points) commitHead(version byte, t uint32) []byte {
 	return append(append(append(b, 1), id[:]...), tl[:]...)
 }
 
-// commitHeadVersion is the encoding version of commits that have this prefix.
-const commitHeadVersion = 1
-
 // pack converts p to its stored form. It uses formWhole if the commit could not be rebuilt from
-// formShort.
+// the short form.
 func (ps *Points) pack(p point) packedPoint {
 	s := packedPoint{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
-	if at, ok := commitTime(commit); ok && len(commit) < shortBelow && bytes.Equal(ps.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
-		form, time, commit = formShort, time-at, commit[commitHeadBytes:]
+	at, ok := commitTime(commit)
+	short := ok && len(commit) < shortBelow && commit[0] != formWhole && !chain.IsDelta(commit)
+	if short && bytes.Equal(ps.commitHead(commit[0], p.timeline), []byte(commit[:commitHeadBytes])) {
+		form, time, commit = commit[0], time-at, commit[commitHeadBytes:]
 	}
 	s.data = string(binary.AppendVarint(append(binary.AppendUvarint(nil, p.number), form), time)) + commit
 	return s
@@ -80,8 +78,8 @@ func (ps *Points) pack(p point) packedPoint {
 // unpack is the reverse of pack.
 func (ps *Points) unpack(s packedPoint) point {
 	p, form := s.fields()
-	if form == formShort {
-		p.commit = string(ps.commitHead(commitHeadVersion, s.timeline)) + p.commit
+	if form != formWhole {
+		p.commit = string(ps.commitHead(form, s.timeline)) + p.commit
 		at, _ := commitTime(p.commit)
 		p.time += at
 	}

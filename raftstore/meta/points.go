@@ -68,6 +68,7 @@ func (e Entry) Commit() (*chain.Commit, error) { return chain.DecodeCommit([]byt
 
 // append makes c the group's head, with time at.
 func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
+	onlyConverts := ps.onlyConverts(c)
 	if ps.timeline(c.Timeline) < 0 {
 		closed := append([]timeline(nil), ps.timelines...)
 		if n := len(closed); n > 0 {
@@ -86,7 +87,9 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 	}
 
 	s := ps.insert(p)
-	ps.noteIfStaged(p.number, c)
+	if onlyConverts || hasStagingVolume(c) {
+		ps.noteStaged(p.number)
+	}
 	ps.headTime = p.time
 
 	if c.Name != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -25,6 +26,7 @@ func (s *State) ExtractGroup(groupID ident.GroupID, foreign ...uint32) (*State, 
 	extract.Members.replicas = s.Members.replicas
 	extract.keepLast = s.keepLast
 	extract.upgrade = s.upgrade
+	extract.leafKey = s.leafKey
 	extract.roster = s.roster
 	extract.minimum = s.minimum
 	extract.defaults = s.defaults
@@ -114,6 +116,10 @@ type RecoveryInput struct {
 	// points that are back.
 	Earlier []*State
 
+	// LeafKey is a key that was found elsewhere, such as in a dropped point. The cluster gets it
+	// unless Saved, Manifests or Points have one.
+	LeafKey leaf.Key
+
 	KeepLastSet bool // KeepLast was set explicitly and overrides the cluster's previous default rule
 }
 
@@ -146,6 +152,7 @@ func (r *RecoveryInput) State() (*State, error) {
 	}
 
 	// These steps depend on which groups have survived.
+	state.adoptLeafKey(r.LeafKey)
 	state.recoverMinimum(sources)
 	state.recoverInventory(sources)
 	return state, state.recoverObjects(listed.objects)
@@ -205,6 +212,10 @@ func (s *State) recoverSettings(input *RecoveryInput, sources []*State) {
 		if source.Level() > s.Level() {
 			s.upgrade = source.upgrade
 		}
+	}
+
+	for _, source := range slices.Concat(input.Saved, input.Manifests) {
+		s.adoptLeafKey(source.leafKey)
 	}
 
 	// A default rule would take precedence over the number that the operator has given.
@@ -294,6 +305,8 @@ func (s *State) addSurvivingPoint(point SurvivingPoint, known *State, input *Rec
 	if g == nil {
 		g = s.recoverGroup(point.Group, known, input)
 	}
+
+	s.adoptLeafKey(commit.Key())
 
 	// append assigns the next number, and the point must keep its own.
 	g.numbers = point.Number - 1

@@ -60,6 +60,8 @@ const (
 	recordJournal        = 160
 	recordDefaultJournal = 161
 	recordAssembled      = 162
+
+	recordLeafKey = 170
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -84,6 +86,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	e.record(recordCluster, s.codeCluster)
 	if s.Level() > 0 {
 		e.record(recordUpgrade, s.upgrade.code)
+	}
+	if !s.leafKey.IsZero() {
+		e.record(recordLeafKey, (&SetLeafKey{s.leafKey}).code)
 	}
 	if s.minimum.version > 0 {
 		e.record(recordMinimum, s.minimum.code)
@@ -487,6 +492,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.owners(c)
 	case recordUpgrade:
 		b.s.upgrade.code(c)
+	case recordLeafKey:
+		var k SetLeafKey
+		k.code(c)
+		b.s.leafKey = k.Key
 	case recordDefaults:
 		b.s.defaults.code(c)
 	case recordMinimum:

@@ -32,6 +32,7 @@ func TestSpecification(t *testing.T) {
 	}
 
 	records := map[int]string{
+		recordLeafKey:        "leaf key",
 		recordMachine:        "machine",
 		recordPlans:          "plans",
 		recordPlanDocument:   "plan document",

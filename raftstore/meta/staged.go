@@ -10,24 +10,25 @@ import (
 
 // A staged point carries a part of a large round in hidden volumes, and otherwise repeats the
 // previous point. A round can have hundreds of parts, so retention rules neither keep nor count
-// these points.
+// these points. A point that only converts leaves counts as staged too, because such points would
+// otherwise push out the history of an idle group.
 
-// noteIfStaged records the point with the number as staged, if its commit is.
-func (ps *Points) noteIfStaged(number uint64, c *chain.Commit) {
-	if slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Volume.IsStaging() }) {
-		ps.staged = append(slices.Clip(ps.staged), number)
-	}
+func hasStagingVolume(c *chain.Commit) bool {
+	return slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Volume.IsStaging() })
 }
 
-// noteIfStoredAsStaged is noteIfStaged for a point in the tree. Decoding every point would slow
-// down the loading of a snapshot, so it misses the rare delta in which no staging volume has
-// changed. Such a point then expires like any other.
+// noteStaged records the newest point as staged.
+func (ps *Points) noteStaged(number uint64) { ps.staged = append(slices.Clip(ps.staged), number) }
+
+// noteIfStoredAsStaged calls noteStaged for a point from a snapshot, if it is staged. Decoding every
+// point would slow down the loading, so it misses the rare delta in which no staging volume has
+// changed, and a point that only converts leaves. Such a point then expires like any other.
 func (ps *Points) noteIfStoredAsStaged(p point) {
 	if p.hidden || !strings.Contains(p.commit, ident.StagingSuffix) {
 		return
 	}
-	if c, err := chain.DecodeCommit([]byte(ps.fullCommit(ps.pack(p)))); err == nil {
-		ps.noteIfStaged(p.number, c)
+	if c, err := chain.DecodeCommit([]byte(ps.fullCommit(ps.pack(p)))); err == nil && hasStagingVolume(c) {
+		ps.noteStaged(p.number)
 	}
 }
 

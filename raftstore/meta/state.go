@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -31,6 +32,7 @@ type State struct {
 	cluster  ident.ClusterID
 	upgrade  Upgrade // the current feature level and default rule
 	keepLast uint32  // for new groups
+	leafKey  leaf.Key
 	minimum  minimumRetention
 	defaults storedDefaults
 	groups   map[ident.GroupID]*group

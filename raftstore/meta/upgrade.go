@@ -35,6 +35,9 @@ const LevelServing = 12
 // of the journal. The journal of the built-in default rule needs no level.
 const LevelJournal = 13
 
+// LevelKeyed is the first feature level with keyed leaves. SetLeafKey enables it.
+const LevelKeyed = 14
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a
 // leader may propose those commands without asking the members, even while one is unreachable.
 type Upgrade struct {

@@ -285,6 +285,7 @@ type GatewayCall struct {
 	More              []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
 	Complete          bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
 	ClockAheadSeconds int64                  `protobuf:"zigzag64,10,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"`
+	Level             uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`
 	Policies          []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -386,6 +387,13 @@ func (x *GatewayCall) GetComplete() bool {
 func (x *GatewayCall) GetClockAheadSeconds() int64 {
 	if x != nil {
 		return x.ClockAheadSeconds
+	}
+	return 0
+}
+
+func (x *GatewayCall) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -1370,7 +1378,7 @@ const file_peer_proto_rawDesc = "" +
 	"pack_bytes\x18\x04 \x01(\rR\tpackBytes\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xd6\x02\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xec\x02\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1382,7 +1390,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
 	"\bcomplete\x18\t \x01(\bR\bcomplete\x12.\n" +
 	"\x13clock_ahead_seconds\x18\n" +
-	" \x01(\x12R\x11clockAheadSeconds\x12/\n" +
+	" \x01(\x12R\x11clockAheadSeconds\x12\x14\n" +
+	"\x05level\x18\v \x01(\rR\x05level\x12/\n" +
 	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpolicies\"\xae\x01\n" +
 	"\n" +
 	"CallPolicy\x12\x14\n" +

@@ -75,6 +75,8 @@ var Methods = map[string]Method{
 	"Witness/Vote":         {everybody, votesForItself, WhenChanged},
 	"Points/Mend":          {everybody, owns(theGroup), AtAnyNode},
 
+	"Provider/AdmitConversion": {everybody, inSession, Never},
+
 	"Signatures/SignBlocks": {everybody, hasOwned(thePoint), Never},
 	"Queries/ReadAnswer":    {everybody, hasOwned(allPoints), WhenChanged},
 

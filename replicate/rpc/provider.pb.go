@@ -601,7 +601,7 @@ type OpenSessionReply struct {
 	Volumes       []*VolumeState         `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`                       // the volumes at head
 	FormatMax     uint32                 `protobuf:"varint,5,opt,name=format_max,json=formatMax,proto3" json:"format_max,omitempty"` // the highest format version that all replicas can decode
 	Stuck         *Stuck                 `protobuf:"bytes,6,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	LeafKey       []byte                 `protobuf:"bytes,7,opt,name=leaf_key,json=leafKey,proto3" json:"leaf_key,omitempty"` // the cluster's leaf key; empty until every daemon supports keyed leaves
+	LeafKey       []byte                 `protobuf:"bytes,7,opt,name=leaf_key,json=leafKey,proto3" json:"leaf_key,omitempty"` // the key with which the group continues; empty until every daemon supports keyed leaves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4788,6 +4788,7 @@ type GatewayReport struct {
 	Complete          bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`                                                // groups that the report does not list have no lag and were not cut over
 	Policies          []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`                                                // the gateway's default policy, and the policies of groups that differ from it
 	ClockAheadSeconds int64                  `protobuf:"zigzag64,7,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"` // how far the gateway's clock has been ahead of the leader's for some time; 0: they agree
+	Level             uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                                                      // the feature level that the gateway, and its partner in a pair, support for good; 0 before release 0.9.0
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4874,6 +4875,13 @@ func (x *GatewayReport) GetPolicies() []*GroupPolicy {
 func (x *GatewayReport) GetClockAheadSeconds() int64 {
 	if x != nil {
 		return x.ClockAheadSeconds
+	}
+	return 0
+}
+
+func (x *GatewayReport) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -5024,23 +5032,24 @@ func (x *GroupLag) GetMoved() bool {
 }
 
 type StatusReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	Leader        string                 `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	LeaderAddress string                 `protobuf:"bytes,4,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
-	Nodes         []*NodeStatus          `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Groups        []*GroupStatus         `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"`                            // version ID of this reply; 0: none was requested, or the node does not support editions
-	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`                             // groups lists only the groups that changed since the edition in StatusRequest.since
-	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                 // not for gateways
-	MinimumDays   uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the minimum retention of all groups; 0: none
-	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                // the feature level that all nodes support; 0: the node is older than level 11
-	Defaults      *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`                           // absent from nodes before release 0.5.0
-	Clock         int64                  `protobuf:"fixed64,12,opt,name=clock,proto3" json:"clock,omitempty"`                               // the leader's clock, Unix nanoseconds; 0: the node does not lead, or is too old
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Cluster         []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Node            string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Leader          string                 `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	LeaderAddress   string                 `protobuf:"bytes,4,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	Nodes           []*NodeStatus          `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Groups          []*GroupStatus         `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
+	AppliedIndex    uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	Edition         uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"`                                         // version ID of this reply; 0: none was requested, or the node does not support editions
+	Changes         bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`                                          // groups lists only the groups that changed since the edition in StatusRequest.since
+	Hosts           []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                              // not for gateways
+	MinimumDays     uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"`              // the minimum retention of all groups; 0: none
+	Level           uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                             // the feature level that all nodes support; 0: the node is older than level 11
+	Defaults        *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`                                        // absent from nodes before release 0.5.0
+	Clock           int64                  `protobuf:"fixed64,12,opt,name=clock,proto3" json:"clock,omitempty"`                                            // the leader's clock, Unix nanoseconds; 0: the node does not lead, or is too old
+	LeafKeyObstacle string                 `protobuf:"bytes,13,opt,name=leaf_key_obstacle,json=leafKeyObstacle,proto3" json:"leaf_key_obstacle,omitempty"` // names a daemon that keeps the cluster from creating its leaf key; empty: there is none
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -5169,6 +5178,13 @@ func (x *StatusReply) GetClock() int64 {
 		return x.Clock
 	}
 	return 0
+}
+
+func (x *StatusReply) GetLeafKeyObstacle() string {
+	if x != nil {
+		return x.LeafKeyObstacle
+	}
+	return ""
 }
 
 type JoinRequest struct {
@@ -6004,7 +6020,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
 	"\x05watch\x18\x06 \x01(\bR\x05watch\x12%\n" +
-	"\x0eknown_machines\x18\a \x01(\x04R\rknownMachines\"\x91\x02\n" +
+	"\x0eknown_machines\x18\a \x01(\x04R\rknownMachines\"\xa7\x02\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -6013,7 +6029,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x04more\x18\x05 \x03(\v2\x11.weir.v1.GroupLagR\x04more\x12\x1a\n" +
 	"\bcomplete\x18\x06 \x01(\bR\bcomplete\x120\n" +
 	"\bpolicies\x18\x14 \x03(\v2\x14.weir.v1.GroupPolicyR\bpolicies\x12.\n" +
-	"\x13clock_ahead_seconds\x18\a \x01(\x12R\x11clockAheadSeconds\"\xaf\x01\n" +
+	"\x13clock_ahead_seconds\x18\a \x01(\x12R\x11clockAheadSeconds\x12\x14\n" +
+	"\x05level\x18\b \x01(\rR\x05level\"\xaf\x01\n" +
 	"\vGroupPolicy\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +
 	"\flag_limit_ms\x18\x02 \x01(\x03R\n" +
@@ -6025,7 +6042,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xd5\x03\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\x81\x04\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -6041,7 +6058,8 @@ const file_provider_proto_rawDesc = "" +
 	"\fminimum_days\x18\x14 \x01(\rR\vminimumDays\x12\x14\n" +
 	"\x05level\x18\v \x01(\rR\x05level\x12-\n" +
 	"\bdefaults\x18\x15 \x01(\v2\x11.weir.v1.DefaultsR\bdefaults\x12\x14\n" +
-	"\x05clock\x18\f \x01(\x10R\x05clock\"a\n" +
+	"\x05clock\x18\f \x01(\x10R\x05clock\x12*\n" +
+	"\x11leaf_key_obstacle\x18\r \x01(\tR\x0fleafKeyObstacle\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

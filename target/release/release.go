@@ -17,6 +17,8 @@ const (
 	Current = "0.9.0"
 	// OldestPeer is the oldest release that works together with this one during an upgrade.
 	OldestPeer = "0.8.0"
+	// FirstKeyed is the first release with keyed leaves. It is also the first that sends a greeting.
+	FirstKeyed = "0.9.0"
 
 	// Header is the name of the HTTP header, and of the gRPC metadata, that carries a greeting.
 	Header = "Weir-Release"
@@ -59,6 +61,12 @@ func Check(peer, greeting string) error {
 func TooOld(peer string) error {
 	return fmt.Errorf("%w: %s runs a release before %s, which is too old for release %s. %s",
 		ErrIncompatible, peer, OldestPeer, Current, upgradeStep("it", OldestPeer))
+}
+
+// Unkeyed returns the refusal of a peer that has sent no greeting, once there are keyed leaves.
+func Unkeyed(peer string) error {
+	return fmt.Errorf("%w: %s runs a release before %s, which cannot read the keyed block hashes that are now in use. "+
+		"Upgrade it to %s or later", ErrIncompatible, peer, FirstKeyed, FirstKeyed)
 }
 
 func upgradeStep(older, needed string) string {

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.En
 		if err != nil || repeat {
 			return
 		}
-		err = st.PointsOf(c.Group).CheckLimits(c.Name, c.Timeline)
+		err = cmp.Or(st.PointsOf(c.Group).CheckLimits(c.Name, c.Timeline), st.CheckSchemes(c))
 	})
 	return made, repeat, s.raft.ConfirmRefusal(err)
 }

@@ -68,6 +68,9 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.levels.BeforeSession(ctx, cmd.GatewayName); err != nil {
+		return nil, err
+	}
 
 	granted, err := s.grantAfterHandover(ctx, cmd, r)
 	if err != nil {
@@ -87,6 +90,7 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 		Head:      rpc.FromPoint(head.Point),
 		FormatMax: s.levels.GroupFormat(ctx),
 		Stuck:     s.packs.stuck(cmd.Group),
+		LeafKey:   s.leafKeyOf(cmd.Group).Bytes(),
 	}
 
 	if !head.Point.IsZero() {

@@ -130,6 +130,8 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	if q.GetNoGroups() {
 		return r, nil
 	}
+
+	r.LeafKeyObstacle = s.leafKeyObstacle(r.Nodes, reports)
 	if who.Role != rights.Gateway {
 		r.Hosts = consensus.View(s.raft, (*meta.State).HostRecords)
 	}
@@ -163,6 +165,18 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	}
 
 	return r, nil
+}
+
+// leafKeyObstacle is members.LeafKeyObstacle for the results of members.Reports.NodeStatus.
+func (s *Service) leafKeyObstacle(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) string {
+	levels := func(node meta.Node) (uint32, bool) {
+		i := slices.IndexFunc(nodes, func(n *rpc.NodeStatus) bool { return n.GetId() == node.ID })
+		if i < 0 {
+			return 0, false
+		}
+		return reports[i].GetLevel(), reports[i] != nil
+	}
+	return consensus.View(s.raft, func(st *meta.State) string { return members.LeafKeyObstacle(st, levels, s.contacts) })
 }
 
 // recentNodeStatus is members.Reports.NodeStatus for callers that poll.
