@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	nbd "github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -18,8 +19,8 @@ const (
 	volumeBlocks = 8 // of a new volume
 )
 
-// stamp identifies a write. A block holds its stamp, repeated. Zero is a block that was never
-// written.
+// stamp identifies a write. A third of the blocks hold their stamp, repeated. The others are built
+// from their stamps so that all have one XXH3. Zero is a block that was never written.
 type stamp uint64
 
 // torn stands for a block that holds no single stamp.
@@ -29,12 +30,18 @@ const torn = stamp(math.MaxUint64)
 type content []stamp
 
 func (s stamp) block() []byte {
+	if s%3 != 0 {
+		return leaftest.CollidingBlock(uint32(s))
+	}
 	return bytes.Repeat(binary.LittleEndian.AppendUint64(nil, uint64(s)), blockBytes/8)
 }
 
 func contentOf(b []byte) (c content) {
 	for block := range slices.Chunk(b, blockBytes) {
 		s := stamp(binary.LittleEndian.Uint64(block))
+		if n, colliding := leaftest.CollidingNumber(block); colliding {
+			s = stamp(n)
+		}
 		if !bytes.Equal(block, s.block()) {
 			s = torn
 		}
