@@ -300,7 +300,7 @@ func (m *model) finish(e *Epoch, back bool) {
 	m.points[e.End()] = got
 	p := ident.Point{Group: m.group.ID(), Timeline: m.group.Timeline(), End: e.End()}
 	m.check(m.group.MarkSent(e, p))
-	m.check(m.group.Committed(e, p, nil, nil))
+	m.check(m.group.Committed(e, p, nil, m.drawSchemes(e)))
 	e.Release()
 }
 
@@ -409,7 +409,8 @@ func TestModel(t *testing.T) {
 		for name, fn := range map[string]func(*model){"write": (*model).one, "batch": (*model).batch, "together": (*model).together,
 			"flush": (*model).flush, "seal": (*model).seal, "ship": (*model).ship, "reopen": (*model).reopen, "crash": (*model).crash,
 			"local": (*model).local, "grow": (*model).grow, "create": (*model).create, "discard": (*model).discard,
-			"overflow": (*model).overflow, "space": (*model).changeSpace, "overtake": (*model).overtake} {
+			"overflow": (*model).overflow, "space": (*model).changeSpace, "overtake": (*model).overtake,
+			"key": (*model).setKey, "rehash": (*model).rehash, "leaves": (*model).checkLeaves} {
 			actions[name] = func(st *rapid.T) {
 				s.t = st
 				fn(s.models[rapid.IntRange(0, len(s.models)-1).Draw(st, "group")])

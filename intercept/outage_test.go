@@ -84,7 +84,8 @@ func applyEpoch(e *Epoch, before contents, mayLack bool) (contents, error) {
 
 func checkView(v View, want []byte, mayLack bool) error {
 	leaves := make([]leaf.Leaf, alignUp(int64(len(want)))/leaf.BlockSize)
-	if err := v.(LeafView).Leaves(leaf.Scheme{}, leaves, 0); err != nil {
+	hashing := v.(*view).base.hashing()
+	if err := v.(LeafView).Leaves(hashing.Scheme, leaves, 0); err != nil {
 		return err
 	}
 
@@ -96,7 +97,8 @@ func checkView(v View, want []byte, mayLack bool) error {
 			return err
 		case err == nil && !bytes.Equal(got, block):
 			return fmt.Errorf("block %d has the wrong content", i)
-		case leaves[i] != leaf.Of(block):
+		case err != nil && leaves[i] == leaf.Bad && hashing.Stale.Contains(int64(i)): // it cannot be hashed again
+		case leaves[i] != hashing.Scheme.Of(int64(i), block):
 			return fmt.Errorf("block %d has the wrong leaf", i)
 		}
 	}

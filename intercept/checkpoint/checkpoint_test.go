@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -170,7 +171,7 @@ func TestSlots(t *testing.T) {
 	expect(6)
 	newer := make([]byte, HeaderBytes)
 	copy(newer, magic)
-	newer[offVersion] = VersionOverwritten + 1
+	newer[offVersion] = VersionKeyed + 1
 	binary.LittleEndian.PutUint32(newer[offCRC:], slotCRC(newer))
 
 	if _, err := store.file.WriteAt(newer, SlotBytes); err != nil {
@@ -374,5 +375,33 @@ func TestStoredSlotOfVersion4(t *testing.T) {
 	s, err := DecodeSlot(b)
 	if err != nil || !s.Overwritten || !reflect.DeepEqual(s.Start, full().Start) {
 		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+// keyedHashings returns Hashings in which every field is set.
+func keyedHashings(t *testing.T) Hashings {
+	t.Helper()
+	former, err := leaf.KeyOf(bytes.Repeat([]byte{1}, leaf.KeyBytes))
+	key, failed := leaf.KeyOf(bytes.Repeat([]byte{2}, leaf.KeyBytes))
+	if err := errors.Join(err, failed); err != nil {
+		t.Fatal(err)
+	}
+	return NewHashings(key).With(1, Hashing{Scheme: former.Below(5)}.With(key.Below(9))).With(2, Hashing{})
+}
+
+func TestStoredSlotOfVersion5(t *testing.T) {
+	b, err := os.ReadFile("testdata/version-5.slot")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	s, err := DecodeSlot(b)
+	if want := keyedHashings(t); err != nil || !s.Overwritten || !s.Hashings.Equal(want) || !bytes.Equal(s.Encode(), b[HeaderBytes:]) {
+		t.Errorf("got %+v, %v", s, err)
+	}
+
+	var dump bytes.Buffer
+	if s.dump(&dump); bytes.Contains(dump.Bytes(), []byte("02020202")) {
+		t.Errorf("the dump shows the key:\n%s", &dump)
 	}
 }

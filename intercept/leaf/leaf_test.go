@@ -8,11 +8,13 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
+var testKey = NewKey()
+
 // stateOf computes a state hash from scratch.
 func stateOf(v ident.VolumeID, content []byte) State {
 	var s State
 	for i := 0; i < len(content); i += BlockSize {
-		s = s.Replace(v, uint64(i/BlockSize), 0, Of(content[i:min(i+BlockSize, len(content))]))
+		s = s.Replace(v, uint64(i/BlockSize), 0, testKey.Of(content[i:min(i+BlockSize, len(content))]))
 	}
 	return s
 }
@@ -27,7 +29,7 @@ func TestStateFollowsChangesInAnyOrder(t *testing.T) {
 	for range 2000 {
 		i := r.IntN(21)
 		b := content[i*BlockSize : min((i+1)*BlockSize, len(content))]
-		before := Of(b)
+		before := testKey.Of(b)
 
 		if r.IntN(4) == 0 {
 			clear(b)
@@ -35,7 +37,7 @@ func TestStateFollowsChangesInAnyOrder(t *testing.T) {
 			b[r.IntN(len(b))] = byte(r.Uint32())
 		}
 
-		s = s.Replace(v, uint64(i), before, Of(b))
+		s = s.Replace(v, uint64(i), before, testKey.Of(b))
 		if want := stateOf(v, content); s != want {
 			t.Fatalf("state is %v, from scratch %v", s, want)
 		}
@@ -61,11 +63,11 @@ func TestStateTellsApart(t *testing.T) {
 func TestLeafZeroMeansZero(t *testing.T) {
 	for _, n := range []int{1, 512, BlockSize} {
 		b := make([]byte, n)
-		if Of(b) != 0 {
-			t.Errorf("%d zero bytes: leaf %x", n, Of(b))
+		if testKey.Of(b) != 0 {
+			t.Errorf("%d zero bytes: leaf %x", n, testKey.Of(b))
 		}
 		b[n-1] = 1
-		if Of(b) == 0 {
+		if testKey.Of(b) == 0 {
 			t.Errorf("%d bytes that are not zero have leaf 0", n)
 		}
 	}

@@ -66,7 +66,7 @@ func TestTableEntries(t *testing.T) {
 		block[i] = byte(rand.Uint32() | 1)
 	}
 
-	some := leaf.Of(block)
+	some := leaf.Key{}.Of(block)
 	for _, zeroKnown := range []bool{false, true} {
 		table, _, f := newTable(t, zeroKnown)
 		if err := errors.Join(table.Store([]leaf.Leaf{some, 0, ^leaf.Leaf(0), leaf.Bad}, 1000), table.Sync()); err != nil {
