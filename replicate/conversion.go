@@ -32,8 +32,6 @@ const (
 	admitTimeout = 10 * time.Second
 )
 
-var conversionRetry = backoff.Policy{First: time.Second, Max: time.Minute}
-
 // ConversionAdmitter is implemented by a Provider that issues leaf keys.
 type ConversionAdmitter interface {
 	// AdmitConversion returns the cluster's leaf key, which is zero if it has none yet. refusal is
@@ -61,8 +59,9 @@ type converter struct {
 	admitter   ConversionAdmitter // nil: the provider has no key
 	pieceBytes int64              // the constant pieceBytes, except in tests
 	interval   time.Duration      // likewise pieceInterval
-	wake       chan struct{}      // signalled when a commit has changed a scheme
-	lastPiece  time.Time          // owned by run
+	retry      backoff.Policy
+	wake       chan struct{} // signalled when a scheme may have changed
+	lastPiece  time.Time     // owned by run
 
 	mu      sync.Mutex
 	piece   *piece // being prepared, or ready; nil: none
@@ -76,6 +75,7 @@ func newConverter(opt *Options) *converter {
 		admitter:   admitter,
 		pieceBytes: pieceBytes,
 		interval:   pieceInterval,
+		retry:      backoff.Policy{First: time.Second, Max: time.Minute},
 		wake:       make(chan struct{}, 1),
 	}
 }
@@ -93,11 +93,14 @@ func (c *converter) run(ctx context.Context, term uint64) {
 		c.waiting = err
 		c.mu.Unlock()
 
-		var due <-chan time.Time
 		if err != nil {
-			pause = conversionRetry.Next(pause)
-			due = time.After(pause)
-		} else if pause = 0; c.unfinished() {
+			pause = c.retry.Next(pause)
+			_ = backoff.Sleep(ctx, pause) // the loop checks ctx
+			continue
+		}
+
+		var due <-chan time.Time
+		if pause = 0; c.unfinished() {
 			due = time.After(c.interval - time.Since(c.lastPiece))
 		}
 
@@ -109,11 +112,12 @@ func (c *converter) run(ctx context.Context, term uint64) {
 	}
 }
 
-// unfinished reports whether the group lacks a key, or has a volume that is not converted.
+// unfinished reports whether the group lacks a key, or has a volume that may not be converted.
 func (c *converter) unfinished() bool {
 	group := c.opt.Group
 	unconverted := slices.ContainsFunc(group.Volumes(), func(v *intercept.Volume) bool { return !v.Scheme().Keyed() })
-	return c.admitter != nil && (group.LeafKey().IsZero() || unconverted)
+	movesIn := slices.ContainsFunc(group.HiddenVolumes(), func(v intercept.HiddenVolume) bool { return !v.Left })
+	return c.admitter != nil && (group.LeafKey().IsZero() || unconverted || movesIn)
 }
 
 // step replaces the stale leaves, and offers the next piece if one is due. A volume whose leaves
@@ -164,8 +168,9 @@ func (c *converter) admit(ctx context.Context, term uint64, n int64) error {
 
 	group := c.opt.Group
 	key, refusal, err := c.admitter.AdmitConversion(ctx, group.ID(), term, n)
-	if err == nil && group.LeafKey().IsZero() {
+	if err == nil && group.LeafKey().IsZero() && !key.IsZero() {
 		err = group.SetLeafKey(key)
+		c.signal()
 	}
 
 	switch {
@@ -256,17 +261,10 @@ func (c *converter) apply(ctx context.Context, volumes []intercept.EpochVolume, 
 	p.outcome <- p.apply(ctx, c.opt, volumes, previous, states)
 }
 
-// committed must be called for each commit, after the write path has recorded it. before holds the
-// volumes of the previous point. delta says that the commit has only the writes of its epoch.
-func (c *converter) committed(e *intercept.Epoch, commit *chain.Commit, before []chain.VolumeState, delta bool) {
-	sameSchemes := slices.EqualFunc(before, commit.Volumes, func(a, b chain.VolumeState) bool { return a.Scheme == b.Scheme })
-	if !sameSchemes {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
-	}
-
+// committed must be called for each commit, after the write path has recorded it. delta says that
+// the commit has only the writes of its epoch.
+func (c *converter) committed(e *intercept.Epoch, delta bool) {
+	c.signal()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -277,6 +275,13 @@ func (c *converter) committed(e *intercept.Epoch, commit *chain.Commit, before [
 	default:
 		c.piece = nil
 		p.outcome <- errPieceUnused
+	}
+}
+
+func (c *converter) signal() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
 	}
 }
 

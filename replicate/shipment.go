@@ -334,7 +334,7 @@ func (s *Shipper) committed(number uint64) error {
 		s.resynced(h.commit, number)
 	}
 
-	s.converter.committed(h.epoch, h.commit, s.headVolumes, h.delta)
+	s.converter.committed(h.epoch, h.delta)
 	h.epoch.Release()
 	s.headVolumes = h.commit.Volumes
 	s.overwriting, s.resuming, s.returned = nil, false, false

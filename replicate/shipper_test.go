@@ -40,6 +40,8 @@ type store struct {
 	commits []*chain.Commit
 	kept    []ident.Point
 	content map[ident.VolumeID][]byte
+	key     leaf.Key
+	refusal string // of a conversion
 
 	hashBytes atomic.Int64 // which counts here
 
@@ -97,6 +99,7 @@ func (s *store) OpenSession(_ context.Context, q SessionRequest) (r Session, err
 				r.States[v.Volume] = v.State
 			}
 		}
+		r.LeafKey = cmp.Or((&chain.Commit{Volumes: r.Volumes}).Key(), s.key)
 
 		return nil
 	})
@@ -189,8 +192,18 @@ func (s *store) applyLocked(c *chain.Commit) error {
 		copy(next[v.Volume], s.content[v.Volume])
 	}
 
+	schemes := c.Schemes()
+	if n := len(s.commits); n > 0 {
+		for _, v := range s.commits[n-1].Volumes {
+			if now, ok := schemes[v.Volume]; ok && !now.Follows(v.Scheme) {
+				return fmt.Errorf("volume %s: leaves with %s after %s", v.Name, now, v.Scheme)
+			}
+		}
+	}
+
 	err := codec.Decode(context.Background(), codec.Packs(packs...), codec.Target{
 		Volumes: c.VolumeIDs(),
+		Scheme:  func(id ident.VolumeID) leaf.Scheme { return schemes[id] },
 		Old:     func(id ident.VolumeID) codec.View { return flat(s.content[id]) },
 		Emit: func(ch codec.Chunk) error {
 			if ch.Unchanged {
@@ -210,7 +223,7 @@ func (s *store) applyLocked(c *chain.Commit) error {
 	}
 
 	for _, v := range c.Volumes {
-		if got := stateOf(v.Volume, next[v.Volume]); got != v.State {
+		if got := stateIn(v.Scheme, v.Volume, next[v.Volume]); got != v.State {
 			return fmt.Errorf("volume %s: state is %s, commit says %s", v.Name, got, v.State)
 		}
 	}
@@ -219,10 +232,11 @@ func (s *store) applyLocked(c *chain.Commit) error {
 	return nil
 }
 
-func stateOf(v ident.VolumeID, content []byte) leaf.State {
-	var st leaf.State
-	for i := 0; i < len(content); i += leaf.BlockSize {
-		st = st.Replace(v, uint64(i/leaf.BlockSize), 0, leaf.Of(content[i:min(i+leaf.BlockSize, len(content))]))
+func stateOf(v ident.VolumeID, content []byte) leaf.State { return stateIn(leaf.Scheme{}, v, content) }
+
+func stateIn(scheme leaf.Scheme, v ident.VolumeID, content []byte) (st leaf.State) {
+	for i, l := range scheme.Append(nil, 0, content) {
+		st = st.Replace(v, uint64(i), 0, l)
 	}
 	return st
 }
@@ -254,6 +268,7 @@ type rig struct {
 	burstMin int64  // 0 for the default
 	term     uint64 // of the last session
 
+	converts   bool // the shipper asks the store for a key
 	saveAtOnce bool // the index is saved without a delay
 }
 
@@ -305,6 +320,11 @@ func (r *rig) start() {
 	})
 
 	r.ship.pacer.least = cmp.Or(r.burstMin, burstMin)
+	r.ship.converter.pieceBytes, r.ship.converter.interval = readBytesMax, 0
+	if r.converts {
+		r.ship.converter.admitter = admitter{r.store}
+		r.ship.converter.retry.First = time.Millisecond
+	}
 	if r.saveAtOnce {
 		r.ship.indexer.saveDelay = 0
 	}

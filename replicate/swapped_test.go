@@ -28,9 +28,9 @@ func letterBlock(c byte) []byte {
 	return bytes.Repeat([]byte{c}, leaf.BlockSize)
 }
 
-func (l letterVolumes) Leaves(_ context.Context, _ ident.Point, v ident.VolumeID, first uint64, count int) (out []leaf.Leaf, _ error) {
-	for _, c := range []byte(l.volumes[v.UUID[0]][first:][:count]) {
-		out = append(out, leaf.Of(letterBlock(c)))
+func (l letterVolumes) Leaves(_ context.Context, _ ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int) (out []leaf.Leaf, _ error) {
+	for i, c := range []byte(l.volumes[v.UUID[0]][first:][:count]) {
+		out = append(out, scheme.Of(int64(first)+int64(i), letterBlock(c)))
 	}
 	return out, nil
 }

@@ -50,7 +50,7 @@ func newVMRigOf(t *testing.T, size int) *vmRig {
 
 	r.store.fault = func(call string, after bool) error {
 		if call == "commit" && after {
-			if v := r.store.commits[len(r.store.commits)-1].Volumes[0]; v.Volume != r.id || !r.sealed[v.State] && (!v.Partial || len(r.sealed) > 1) {
+			if v := r.store.commits[len(r.store.commits)-1].Volumes[0]; v.Volume != r.id || !r.sealed[stateOf(r.id, r.store.content[r.id])] && (!v.Partial || len(r.sealed) > 1) {
 				t.Errorf("commit %d shows a state that the disk never had", len(r.store.commits))
 			}
 		}
@@ -119,9 +119,10 @@ func (r *vmRig) overwrite(off, n, limit int) {
 func (r *vmRig) send(end int64) {
 	v, have := r.group.Volumes()[0], make([]leaf.Leaf, blockdiff.Blocks(end))
 	r.group.BeginRound()
-	r.must(errors.Join(v.SetCached(true), v.Leaves(v.Scheme(), have, 0)))
+	scheme := v.Scheme()
+	r.must(errors.Join(v.SetCached(true), v.Leaves(scheme, have, 0)))
 	for i, l := range have {
-		if b := blockdiff.Block(r.disk, i); leaf.Of(b) != l {
+		if b := blockdiff.Block(r.disk, i); scheme.Of(int64(i), b) != l {
 			r.must(v.WriteAt(b, int64(i)*leaf.BlockSize, false))
 		}
 	}
@@ -179,11 +180,12 @@ func (r *vmRig) settle() int64 {
 // them.
 func (r *vmRig) checkReads() {
 	v, leaves := r.group.Volumes()[0], make([]leaf.Leaf, blockdiff.Blocks(vmDiskBytes))
-	r.must(v.Leaves(v.Scheme(), leaves, 0))
+	scheme := v.Scheme()
+	r.must(v.Leaves(scheme, leaves, 0))
 	for i, l := range leaves {
 		want, off := blockdiff.Block(r.disk, i), int64(i)*leaf.BlockSize
 		got := make([]byte, len(want))
-		if v.ReadAt(got, off) == nil && !bytes.Equal(got, want) || l != leaf.Bad && l != leaf.Of(want) || v.DataFrom(off, off+1) > off && !leaf.IsZero(want) {
+		if v.ReadAt(got, off) == nil && !bytes.Equal(got, want) || l != leaf.Bad && l != scheme.Of(int64(i), want) || v.DataFrom(off, off+1) > off && !leaf.IsZero(want) {
 			r.t.Fatalf("the gateway returns wrong content or a wrong leaf for block %d", i)
 		}
 	}
@@ -250,6 +252,13 @@ func TestWithoutCopyRandom(t *testing.T) {
 	}
 
 	for step := range steps {
+		if step == steps/3 {
+			r.issueKey()
+		}
+		if step%4 == 0 {
+			_ = r.restoreLeaves() // it fails while the gateway is ahead of the provider
+		}
+
 		testenv.Progress(t, "step %d", step)
 		off, n := r.rnd.IntN(vmDiskBytes), 1<<r.rnd.IntN(21)
 		r.overwrite(off, n, 1<<(4*r.rnd.IntN(3)))

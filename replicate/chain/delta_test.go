@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -89,4 +90,33 @@ func FuzzExpand(f *testing.F) {
 			t.Fatalf("a commit does not survive its delta: %v", err)
 		}
 	})
+}
+
+// Commits with and without a key follow each other, and each delta expands to its commit.
+func TestDeltaOmitsKey(t *testing.T) {
+	r, key := rand.New(rand.NewPCG(testenv.Seed(t), 0)), leaf.NewKey()
+	before := sampleCommit(r)
+	for range 500 {
+		c := sampleCommit(r)
+		if r.IntN(2) == 0 {
+			c.Volumes = slices.Clone(before.Volumes)
+		}
+		for i := range c.Volumes {
+			c.Volumes[i].Scheme = key.Below([]int64{0, 77, leaf.AllBlocks}[r.IntN(3)])
+		}
+
+		whole := c.Encode()
+		delta := Delta(whole, before.Encode())
+		expanded, err := Expand(delta, slices.Values([][]byte{before.Encode()}))
+		if err != nil || !bytes.Equal(expanded, whole) {
+			t.Fatalf("%+v after %+v: %v", c, before, err)
+		}
+		if got, err := DecodeCommit(whole); err != nil || !slices.Equal(got.Volumes, c.Volumes) {
+			t.Fatalf("%+v became %+v: %v", c, got, err)
+		}
+		if !before.Key().IsZero() && bytes.Contains(delta, key.Bytes()) {
+			t.Fatal("the delta repeats the key")
+		}
+		before = c
+	}
 }

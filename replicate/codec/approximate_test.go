@@ -239,7 +239,7 @@ func FuzzApproximateFrame(f *testing.F) {
 	w := &frameWriter{}
 	w.startEpoch()
 	w.begin(passData, volumeID(1), blockSize, 0)
-	w.leaves(0, leaf.Of(after))
+	w.leaves(0, leaf.Key{}.Of(after))
 	w.dataChunk(z.address, classify.LargeData, after, 0, []match{{n: len(after), op: opInner, inner: z}})
 	w.closeSegment()
 

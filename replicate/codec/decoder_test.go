@@ -290,7 +290,7 @@ func FuzzDecode(f *testing.F) {
 	w := &frameWriter{}
 	w.startEpoch()
 	w.begin(passData, volumeID(1), blockSize, 0)
-	w.leaves(leaf.Of(old[:blockSize]), leaf.Of(old[blockSize:2*blockSize]))
+	w.leaves(leaf.Key{}.Of(old[:blockSize]), leaf.Key{}.Of(old[blockSize:2*blockSize]))
 
 	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{
 		n:    blockSize,

@@ -158,7 +158,7 @@ func TestInnerRefused(t *testing.T) {
 		w.begin(passData, volumeID(1), blockSize, 0)
 		var page [blockSize]byte
 		copy(page[:], z)
-		w.leaves(0, leaf.Of(page[:]))
+		w.leaves(0, leaf.Key{}.Of(page[:]))
 		content := make([]byte, m.n)
 		w.dataChunk(0, classify.LargeData, content, 0, []match{m})
 		w.closeSegment()

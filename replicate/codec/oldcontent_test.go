@@ -36,7 +36,7 @@ func (v *coldView) Leaves(first uint64, out []leaf.Leaf) error {
 		if err := v.memView.ReadAt(block[:], (int64(first)+int64(i))*blockSize); err != nil {
 			return err
 		}
-		out[i] = leaf.Of(block[:])
+		out[i] = leaf.Key{}.Of(block[:])
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func TestTogether(t *testing.T) {
 	for i := range byte(7) {
 		data := bytes.Repeat([]byte{i + 1}, blockSize)
 		w.begin(passData, volumeID(i+1), blockSize, 0)
-		w.leaves(0, leaf.Of(data))
+		w.leaves(0, leaf.Key{}.Of(data))
 		w.dataChunk(0, classify.LargeData, data, 0, nil)
 		w.closeSegment()
 		payload, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})

@@ -32,13 +32,11 @@ func (m memView) ReadAt(p []byte, off int64) error {
 func volumeID(n byte) ident.VolumeID { return ident.VolumeID{UUID: ident.UUID{15: n}} }
 
 // stateOf computes the state hash of content from scratch.
-func stateOf(v ident.VolumeID, b []byte) leaf.State {
-	var s leaf.State
-	var page [blockSize]byte
-	for at := 0; at < len(b); at += blockSize {
-		clear(page[:])
-		copy(page[:], b[at:])
-		s = s.Replace(v, uint64(at/blockSize), 0, leaf.Of(page[:]))
+func stateOf(v ident.VolumeID, b []byte) leaf.State { return stateIn(leaf.Scheme{}, v, b) }
+
+func stateIn(scheme leaf.Scheme, v ident.VolumeID, b []byte) (s leaf.State) {
+	for i, l := range scheme.Append(nil, 0, b) {
+		s = s.Replace(v, uint64(i), 0, l)
 	}
 	return s
 }
@@ -63,6 +61,11 @@ func encodeAll(t testing.TB, e *Encoder, changes []VolumeChange) (Summary, [][]b
 // apply decodes packs over copies of the old content and returns the result.
 func apply(t testing.TB, packs [][]byte, old map[ident.VolumeID][]byte, size map[ident.VolumeID]int64) map[ident.VolumeID][]byte {
 	t.Helper()
+	return applyIn(t, nil, packs, old, size)
+}
+
+func applyIn(t testing.TB, schemes map[ident.VolumeID]leaf.Scheme, packs [][]byte, old map[ident.VolumeID][]byte, size map[ident.VolumeID]int64) map[ident.VolumeID][]byte {
+	t.Helper()
 	out := map[ident.VolumeID][]byte{}
 	for v, n := range size {
 		out[v] = make([]byte, n)
@@ -77,8 +80,9 @@ func apply(t testing.TB, packs [][]byte, old map[ident.VolumeID][]byte, size map
 			}
 			return nil
 		},
-		Size: func(v ident.VolumeID) int64 { return size[v] },
-		Emit: func(c Chunk) error { return put(out[c.Volume], c) },
+		Size:   func(v ident.VolumeID) int64 { return size[v] },
+		Scheme: func(v ident.VolumeID) leaf.Scheme { return schemes[v] },
+		Emit:   func(c Chunk) error { return put(out[c.Volume], c) },
 	})
 	if err != nil {
 		t.Fatalf("Decode: %v", err)
@@ -199,8 +203,10 @@ func TestRoundTrip(t *testing.T) {
 
 func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, content map[ident.VolumeID][]byte) {
 	next, size := map[ident.VolumeID][]byte{}, map[ident.VolumeID]int64{}
+	schemes, key := map[ident.VolumeID]leaf.Scheme{}, leaf.NewKey()
 	var changes []VolumeChange
 	for _, v := range ids {
+		schemes[v] = key.Below(rapid.Int64Range(0, int64(len(content[v])/blockSize)+8).Draw(r, "boundary"))
 		grown := len(content[v])
 		if rapid.IntRange(0, 5).Draw(r, "grow") == 0 {
 			grown += 512 * rapid.IntRange(1, 40).Draw(r, "by")
@@ -217,7 +223,8 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 			Extents: xs,
 			Old:     memView(content[v]),
 			New:     memView(next[v]),
-			State:   stateOf(v, content[v]),
+			State:   stateIn(schemes[v], v, content[v]),
+			Scheme:  schemes[v],
 		}
 
 		if s := Sensitivity(rapid.IntRange(0, 5).Draw(r, "own sensitivity")); s < engine.NumSensitivities {
@@ -228,7 +235,7 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 	}
 
 	sum, packs := encodeAll(t, enc, changes)
-	got := apply(t, packs, content, size)
+	got := applyIn(t, schemes, packs, content, size)
 	var wire, total uint64
 	for _, p := range packs {
 		total += uint64(len(p))
@@ -238,7 +245,7 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 		if !bytes.Equal(got[v], next[v]) {
 			r.Fatalf("volume %d differs at %d", i, matchForward(got[v], next[v]))
 		}
-		if want := stateOf(v, next[v]); sum.Volumes[i].State != want {
+		if want := stateIn(schemes[v], v, next[v]); sum.Volumes[i].State != want {
 			r.Fatalf("volume %d: state is %v, want %v", i, sum.Volumes[i].State, want)
 		}
 

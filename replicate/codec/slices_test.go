@@ -312,7 +312,7 @@ func TestSliceRefused(t *testing.T) {
 		copy(page, z)
 		w.startEpoch()
 		w.begin(passData, volumeID(1), blockSize, 0)
-		w.leaves(0, leaf.Of(page))
+		w.leaves(0, leaf.Key{}.Of(page))
 		w.dataChunk(0, classify.LargeData, page[:m.n], 0, []match{m})
 		w.closeSegment()
 

@@ -25,7 +25,7 @@ func (allKnown) Compressible(int64) bool { return false }
 
 func (v allKnown) Leaves(dst []leaf.Leaf, first int64) error {
 	for i := range dst {
-		dst[i] = leaf.Of(nthBlock(v.memView, int(first)+i))
+		dst[i] = leaf.Key{}.Of(nthBlock(v.memView, int(first)+i))
 	}
 	return nil
 }

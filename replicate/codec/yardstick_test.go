@@ -126,6 +126,6 @@ func (l *least) do() (err error) {
 
 func (l *least) leaves(b []byte) {
 	for k := 0; k < len(b); k += blockSize {
-		l.sum ^= leaf.Of(b[k : k+blockSize])
+		l.sum ^= leaf.Key{}.Of(b[k : k+blockSize])
 	}
 }
