@@ -1,28 +1,28 @@
 package blocksync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
 // Changes are the blocks in which a volume differs between two points. They limit the comparison of
 // a disk that holds one of the points with the other.
 type Changes struct {
-	Bytes int64      // of the blocks
-	State leaf.State // of the disk; the caller sets it
+	Bytes  int64       // of the blocks
+	State  leaf.State  // of the disk; the caller sets it
+	Scheme leaf.Scheme // of State; initially that of the Source which has listed the changes
 
 	blocks roaring64.Bitmap // to compare
-	listed roaring64.Bitmap // those of blocks that the provider has listed
-	points [2]*rpc.Point    // between which they differ
 }
 
 // ChangesSince returns the blocks of s that differ at another point of its group, which may be
@@ -36,7 +36,7 @@ func (s *Source) ChangesSince(ctx context.Context, since *rpc.Point) (*Changes, 
 }
 
 func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*Changes, error) {
-	c := &Changes{points: [2]*rpc.Point{older, newer}}
+	c := &Changes{Scheme: s.scheme}
 	for off := int64(0); off < s.size; {
 		request := &rpc.ChangedBlocksRequest{Point: newer, Volume: s.volume.UUID[:], Since: older, Offset: off}
 		reply, err := rpc.NewBlocksClient(s.conn).ChangedBlocks(ctx, request)
@@ -57,38 +57,40 @@ func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*
 		off = reply.GetNext()
 	}
 
-	c.listed.Or(&c.blocks)
 	return c, nil
 }
 
-// addCollisions adds the listed blocks of a batch to its differences if they have the same leaf at
-// both points, because the leaf then cannot tell which of the two contents the disk has. It costs
-// round trips only if a listed block seems to be right already.
-func (s *Source) addCollisions(ctx context.Context, c *Changes, b *Batch) {
-	var suspects candidates
-	for i, block := range b.Blocks {
-		if b.Have[i] != 0 && c.listed.Contains(uint64(block)) && !b.Differs(block) {
-			suspects.blocks = append(suspects.blocks, block)
-			suspects.have = append(suspects.have, b.Have[i])
+// stateOf returns the state hash that dst has according to c, in the scheme of s. It reads the
+// blocks for which the two schemes use different functions.
+func (s *Source) stateOf(ctx context.Context, dst Destination, c *Changes) (leaf.State, error) {
+	state, blocks := c.State, c.Scheme.Differs(s.scheme)
+	if blocks.Empty() {
+		return state, nil
+	}
+
+	buf, end := make([]byte, blockdiff.RunBytesMax), min(blocks.To*leaf.BlockSize, dst.Size)
+	for off := blocks.From * leaf.BlockSize; off < end; off += int64(len(buf)) {
+		if off = dst.DataFrom(off, end); off >= end {
+			break
+		}
+
+		off -= off % leaf.BlockSize
+		data := buf[:min(int64(len(buf)), end-off)]
+		err := cmp.Or(dst.Read(data, off), ctx.Err())
+		if errors.As(err, new(*target.MediumError)) { // the wrong result leads to a full comparison
+			return state, nil
+		} else if err != nil {
+			return state, fmt.Errorf("reading %d bytes at %d: %w", len(data), off, err)
+		}
+
+		block := off / leaf.BlockSize
+		for p := range slices.Chunk(data, leaf.BlockSize) {
+			state = state.Replace(s.volume, uint64(block), c.Scheme.Of(block, p), s.scheme.Of(block, p))
+			block++
 		}
 	}
-	if len(suspects.blocks) == 0 {
-		return
-	}
 
-	other := &Source{conn: s.conn, point: c.points[0], volume: s.volume, scheme: s.scheme}
-	if proto.Equal(other.point, s.point) {
-		other.point = c.points[1]
-	}
-
-	// The other point may lack the range, or have been deleted. All suspects are then written.
-	data, zero, _ := other.differing(ctx, suspects.blocks, suspects.have)
-	elsewhere := Batch{Data: data, Zero: zero}
-	if colliding := slices.DeleteFunc(suspects.blocks, elsewhere.Differs); len(colliding) > 0 {
-		s.distrustsNear.Store(true)
-		b.Data = append(b.Data, colliding...)
-		slices.Sort(b.Data)
-	}
+	return state, nil
 }
 
 // BytesChangedSince returns the size of the blocks that have changed since an older point.

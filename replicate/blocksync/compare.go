@@ -90,13 +90,16 @@ func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(d
 }
 
 // CompareSince is like Compare for a disk that holds the volume at the other point since, where its
-// state hash was state. It reads only the blocks that differ between the points.
-func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State) (*Difference, error) {
+// state hash was state in scheme. It reads only the blocks whose content or leaf function differs
+// between the points.
+func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State,
+	scheme leaf.Scheme) (*Difference, error) {
 	changes, err := s.ChangesSince(ctx, since)
 	if err != nil {
 		return nil, err
 	}
 	changes.State = state
+	changes.Scheme = scheme
 	return s.difference(ctx, disk, changes, func(int64) {})
 }
 
@@ -128,15 +131,22 @@ func sequence(first, end int64) []int64 {
 // compare compares the changes, or everything if changes is nil. It calls visit with the result of
 // each step, one call at a time.
 func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes, visit func(*Difference)) error {
-	c := Comparison{Local: Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil}, hash: s.hasherOf(dst)}
-	if changes != nil {
-		c.Only = &changes.blocks
-		visit(&Difference{state: changes.State})
+	c := Comparison{
+		Local:   Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil},
+		Confirm: dst.Read,
+		hash:    s.hasherOf(dst),
 	}
-	return s.Scan(ctx, c, func(b *Batch) error {
-		if changes != nil {
-			s.addCollisions(ctx, changes, b)
+
+	if changes != nil {
+		state, err := s.stateOf(ctx, dst, changes)
+		if err != nil {
+			return err
 		}
+		c.Only = &changes.blocks
+		visit(&Difference{state: state})
+	}
+
+	return s.Scan(ctx, c, func(b *Batch) error {
 		visit(s.stepOf(b, dst.Size, changes != nil))
 		return nil
 	})
@@ -186,7 +196,8 @@ func (dst Destination) hash(ctx context.Context, scheme leaf.Scheme, blocks []in
 
 	leaves := make([]leaf.Leaf, len(blocks))
 	for at, x := range pieces(blocks, dst.Size) {
-		if dst.Leaves == nil && x.Len == blockdiff.RunBytesMax && dst.DataFrom(x.Off, x.End()) == x.End() {
+		mayBeHole := dst.Leaves == nil && dst.DataFrom != nil && x.Len == blockdiff.RunBytesMax
+		if mayBeHole && dst.DataFrom(x.Off, x.End()) == x.End() {
 			continue
 		}
 		part, err := source(ctx, x.Off/leaf.BlockSize, blockdiff.Blocks(x.Len))
@@ -199,13 +210,4 @@ func (dst Destination) hash(ctx context.Context, scheme leaf.Scheme, blocks []in
 	}
 
 	return leaves, nil
-}
-
-// leavesOf returns the leaves of data, which holds the given blocks.
-func (s *Source) leavesOf(blocks []int64, data []byte) []leaf.Leaf {
-	leaves := make([]leaf.Leaf, len(blocks))
-	for i, block := range blocks {
-		leaves[i] = s.scheme.Of(block, blockdiff.Block(data, i))
-	}
-	return leaves
 }

@@ -10,7 +10,8 @@
 // batches are in flight.
 //
 // The result does not depend on these short hashes: the equal and the fetched blocks together must
-// have the state hash of the point.
+// have the state hash of the point. Anybody can construct blocks with equal unkeyed leaves, so where
+// the point has such leaves, the blocks that seem equal are also compared with a random key.
 //
 // Source.Sync fetches while it compares, for a gateway's volumes. Source.Compare and Source.Apply
 // are separate steps for the images of a VM, where the differences are checked before the first

@@ -96,7 +96,7 @@ func sizeOf(blocks []int64, size int64) (n int64) {
 // ReadBlocks implements readahead.Source. It fetches only the blocks that the source's local content
 // lacks.
 func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) error {
-	if s.near == nil || s.distrustsNear.Load() {
+	if s.near == nil {
 		return s.fetch(ctx, data, blocks)
 	}
 
@@ -109,7 +109,12 @@ func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) er
 		return s.fetch(ctx, data, blocks)
 	}
 
-	missing, zero, err := s.differing(ctx, blocks, s.leavesOf(blocks, data))
+	place := func(b int64) []byte {
+		i, _ := slices.BinarySearch(blocks, b)
+		return blockdiff.Block(data, i)
+	}
+
+	missing, zero, err := s.differingContent(ctx, blocks, place)
 	if err != nil {
 		return err
 	}
@@ -120,11 +125,6 @@ func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) er
 	}
 
 	s.reused.Add(sizeOf(blocks, s.size) - sizeOf(missing, s.size))
-	place := func(b int64) []byte {
-		i, _ := slices.BinarySearch(blocks, b)
-		return blockdiff.Block(data, i)
-	}
-
 	for i, b := range missing {
 		copy(place(b), blockdiff.Block(fetched, i))
 	}
@@ -134,6 +134,26 @@ func (s *Source) ReadBlocks(ctx context.Context, data []byte, blocks []int64) er
 	}
 
 	return nil
+}
+
+// differingContent is like differing for blocks whose local content is in memory.
+func (s *Source) differingContent(ctx context.Context, blocks []int64, content func(block int64) []byte) (data, zero []int64, err error) {
+	hash := func(_ context.Context, scheme leaf.Scheme, blocks []int64) ([]leaf.Leaf, error) {
+		leaves := make([]leaf.Leaf, len(blocks))
+		for i, block := range blocks {
+			leaves[i] = scheme.Of(block, content(block))
+		}
+		return leaves, nil
+	}
+
+	b := &Batch{Blocks: blocks}
+	b.Have, _ = hash(ctx, s.scheme, blocks)
+	if b.Data, b.Zero, err = s.differing(ctx, blocks, b.Have); err != nil {
+		return nil, nil, err
+	}
+
+	err = s.addCollisions(ctx, b, hash)
+	return b.Data, b.Zero, err
 }
 
 // fetch fills data with blocks from the provider.

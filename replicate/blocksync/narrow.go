@@ -29,6 +29,11 @@ type candidates struct {
 	have   []leaf.Leaf
 }
 
+func (c *candidates) add(block int64, have leaf.Leaf) {
+	c.blocks = append(c.blocks, block)
+	c.have = append(c.have, have)
+}
+
 // chunks yields the candidates n at a time, with the number of each chunk.
 func (c candidates) chunks(n int) iter.Seq2[int, candidates] {
 	return func(yield func(int, candidates) bool) {
@@ -257,6 +262,15 @@ func (s *Source) Leaves() blockdiff.Source {
 	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		return s.leaves(ctx, ranges.Set{{Off: first, Len: count}})
 	}, s.size)
+}
+
+// LeavesIn is like Leaves for any scheme. Where the point has another one, the provider hashes its
+// content.
+func (s *Source) LeavesIn(scheme leaf.Scheme) blockdiff.Source { return s.in(scheme).Leaves() }
+
+// in returns a source for the leaves of the same volume in a scheme. It has no state hash.
+func (s *Source) in(scheme leaf.Scheme) *Source {
+	return &Source{conn: s.conn, point: s.point, volume: s.volume, size: s.size, scheme: scheme}
 }
 
 func (s *Source) leaves(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, error) {

@@ -57,6 +57,10 @@ type Comparison struct {
 	// most are expected to differ.
 	Fetch bool
 
+	// Confirm reads local content, and is called concurrently. If it is set, blocks that have equal
+	// unkeyed leaves are compared with a key too.
+	Confirm func(p []byte, off int64) error
+
 	hash func(context.Context, []int64) ([]leaf.Leaf, error) // replaces Leaves, and is called concurrently
 }
 
@@ -166,7 +170,7 @@ func (s *Source) plan(ctx context.Context, c Comparison) iter.Seq[*Batch] {
 		}
 
 		most, holes := sumBlocks, holeFinder{source: s, local: c.Local}
-		if c.Reads || c.Mode != Stored {
+		if confirms := c.Confirm != nil && !s.scheme.Keyed(); confirms || c.Reads || c.Mode != Stored {
 			most = compareBlocks
 		}
 		if c.Mode == Readable { // these calls have a time limit, and may read from a slow bucket
@@ -241,5 +245,8 @@ func (s *Source) compareBatch(ctx context.Context, c Comparison, b *Batch) (err 
 		}
 	}
 
-	return err
+	if err != nil || c.Confirm == nil {
+		return err
+	}
+	return s.addCollisions(ctx, b, Destination{Size: c.Size, Read: c.Confirm}.hash)
 }

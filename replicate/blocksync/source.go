@@ -31,13 +31,12 @@ type Source struct {
 	volume ident.VolumeID
 	size   int64
 	state  leaf.State
-	scheme leaf.Scheme // of state, and of all leaves that are compared
+	scheme leaf.Scheme // of state, and of the leaves that are compared
 	near   Reader
 	coding coding
 
 	received, fetched, reused atomic.Int64
 	bottleneck                bottleneck
-	distrustsNear             atomic.Bool // near may have a block that collides with the point's
 }
 
 // coding says how a Source asks for blocks.

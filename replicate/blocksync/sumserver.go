@@ -106,15 +106,6 @@ func (r leafReader) read(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, err
 }
 
 func (r leafReader) readRun(ctx context.Context, run target.Range) ([]leaf.Leaf, error) {
-	if r.mode == Computed { // a hole has no data to read
-		if stored, err := r.request(ctx, run, Stored); err != nil || blockdiff.AllZero(stored) {
-			return stored, err
-		}
-	}
-	return r.request(ctx, run, r.mode)
-}
-
-func (r leafReader) request(ctx context.Context, run target.Range, mode Mode) ([]leaf.Leaf, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -125,8 +116,8 @@ func (r leafReader) request(ctx context.Context, run target.Range, mode Mode) ([
 		Scheme:   r.scheme,
 		First:    uint64(run.Off),
 		Count:    uint32(run.Len),
-		Read:     mode == Computed,
-		Readable: mode == Readable,
+		Read:     r.mode == Computed,
+		Readable: r.mode == Readable,
 	})
 	if err == nil && int64(len(reply.GetLeaves())) != 8*run.Len {
 		err = fmt.Errorf("received %d bytes for %d leaves", len(reply.GetLeaves()), run.Len)

@@ -28,7 +28,7 @@ type Destination struct {
 	Size     int64                           // bytes; at least that of the Source, beyond which it is zeroed
 	DataFrom func(off, end int64) int64      // as in SparseReader
 	Read     func(p []byte, off int64) error // after a target.MediumError, the range counts as different
-	Leaves   blockdiff.Source                // replaces Read if the leaves are stored; they must have the Source's scheme
+	Leaves   blockdiff.Source                // the stored leaves in the Source's scheme, if any; Read may then be nil
 
 	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil
 	// for zeroes, but not keep it.

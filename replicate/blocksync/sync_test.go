@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blocksync"
@@ -97,14 +96,14 @@ func TestOnlyDifferencesAreFetched(t *testing.T) {
 
 	second, blocks := changed(rng, first)
 	b, newer := commit(p, second, nil)
-	d = must(b.CompareSince(t.Context(), disk, since, a.State()))
+	d = must(b.CompareSince(t.Context(), disk, since, a.State(), a.Scheme()))
 	must(b.Apply(t.Context(), disk, d, quiet))
 
 	if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
 		t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
 	}
 
-	d = must(a.CompareSince(t.Context(), disk, newer, b.State()))
+	d = must(a.CompareSince(t.Context(), disk, newer, b.State(), b.Scheme()))
 	must(a.Apply(t.Context(), disk, d, quiet))
 	if !bytes.Equal(disk, first) || d.Compared != blocks*leaf.BlockSize {
 		t.Fatalf("%d blocks were undone, and %d bytes were compared", blocks, d.Compared)
@@ -115,7 +114,7 @@ func TestEqualShortHashes(t *testing.T) {
 	disk := make(memory, 3*leaf.BlockSize)
 	want := slices.Clone(disk)
 	want[8] = 1
-	for n, short := uint64(1), uint16(leaf.Of(want[:leaf.BlockSize])); uint16(leaf.Of(disk[:leaf.BlockSize])) != short; n++ {
+	for n, short := uint64(1), uint16((leaf.Key{}).Of(want[:leaf.BlockSize])); uint16((leaf.Key{}).Of(disk[:leaf.BlockSize])) != short; n++ {
 		binary.LittleEndian.PutUint64(disk, n)
 	}
 	s, _ := commit(&pointtest.Provider{}, want, nil)
@@ -210,27 +209,6 @@ func TestSyncToOlderPoint(t *testing.T) {
 
 	if err := a.Sync(t.Context(), after.destination(new(int64)), &blocksync.Changes{State: b.State()}); !errors.Is(err, blocksync.ErrMismatch) {
 		t.Errorf("with incomplete changes: %v", err)
-	}
-}
-
-// A block that has the same leaf at both points is written, and is not taken from local content
-// either. A listed block that the disk already has is not fetched.
-func TestCollidingChangeIsWritten(t *testing.T) {
-	a, b := leaftest.Colliding(t)
-	contents := []memory{slices.Concat(a, random(1, leaf.BlockSize)), slices.Concat(b, random(2, leaf.BlockSize))}
-
-	for _, wanted := range []int{0, 1} {
-		p, disk := &pointtest.Provider{}, slices.Clone(contents[1-wanted])
-		older, olderPoint := commit(p, contents[0], disk)
-		newer, newerPoint := commit(p, contents[1], disk)
-		source, present := []*blocksync.Source{older, newer}[wanted], []*rpc.Point{newerPoint, olderPoint}[wanted]
-		copy(disk[leaf.BlockSize:], contents[wanted][leaf.BlockSize:])
-
-		d := must(source.CompareSince(t.Context(), disk, present, source.State()))
-		must(source.Apply(t.Context(), disk, d, quiet))
-		if !bytes.Equal(disk, contents[wanted]) || d.Bytes() != leaf.BlockSize {
-			t.Errorf("the disk is not that of point %d after %d bytes", wanted, d.Bytes())
-		}
 	}
 }
 

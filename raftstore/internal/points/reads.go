@@ -135,13 +135,18 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 		return nil, fmt.Errorf("%w: %d leaves at %d, at most %d", rpc.ErrBadRequest, r.GetCount(), r.GetFirst(), leavesMax)
 	}
 
+	scheme, err := rpc.ToScheme(r.GetScheme())
+	if err != nil {
+		return nil, err
+	}
+
 	var failed error // a local read error, which another replica's answer must not hide
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
 		leavesOf := rd.Leaves
 		switch {
 		case r.GetRead():
 			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-				return readLeaves(ctx, rd, v, first, count)
+				return readLeaves(ctx, rd, v, scheme, first, count)
 			}
 		case r.GetReadable():
 			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
@@ -172,15 +177,25 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 const readStep = 256
 
 // readLeaves hashes the bytes that are stored for count blocks, the last of which may be short.
-func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, scheme leaf.Scheme, first uint64,
+	count int) ([]leaf.Leaf, error) {
 	d, err := rd.Device(v)
 	if err != nil {
 		return nil, err
 	}
 
 	off, size := int64(first)*leaf.BlockSize, d.Size()
-	if err := target.CheckRange(off, max(0, min(int64(count)*leaf.BlockSize, size-off)), size); err != nil {
+	n := max(0, min(int64(count)*leaf.BlockSize, size-off))
+	if err := target.CheckRange(off, n, size); err != nil {
 		return nil, err
+	}
+
+	extents, err := rd.Extents(v, off, n)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(extents, func(x target.Extent) bool { return x.Kind == target.Data }) {
+		return make([]leaf.Leaf, (n+leaf.BlockSize-1)/leaf.BlockSize), nil
 	}
 
 	out := make([]leaf.Leaf, 0, count)
@@ -193,10 +208,8 @@ func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, fir
 		if err := rd.ReadStored(v, p, off); err != nil {
 			return nil, err
 		}
+		out = scheme.Append(out, off/leaf.BlockSize, p)
 		off += int64(len(p))
-		for ; len(p) > 0; p = p[min(leaf.BlockSize, len(p)):] {
-			out = append(out, leaf.Of(p[:min(leaf.BlockSize, len(p))]))
-		}
 	}
 
 	return out, nil

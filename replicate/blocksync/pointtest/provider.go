@@ -24,11 +24,15 @@ import (
 type Provider struct {
 	grpc.ClientConnInterface
 
+	Scheme   leaf.Scheme  // of the volumes in the next commits
+	Unkeyed  bool         // the node ignores the schemes of requests, as in release 0.8.0
+	Hashed   atomic.Int64 // blocks that were read for their leaves
 	Damaged  ranges.Set   // unreadable in every volume
 	Scrubbed bool         // Damaged is known
 	Bytes    atomic.Int64 // of all requests and replies
 
-	points []map[ident.UUID][]byte
+	points  []map[ident.UUID][]byte
+	schemes []leaf.Scheme // of points
 }
 
 // VolumeID returns the ID of the volume with a name.
@@ -39,13 +43,14 @@ func VolumeID(name string) ident.VolumeID { return ident.VolumeID{UUID: md5.Sum(
 func (p *Provider) Commit(volumes map[string][]byte) *rpc.PointInfo {
 	stored := map[ident.UUID][]byte{}
 	p.points = append(p.points, stored)
+	p.schemes = append(p.schemes, p.Scheme)
 
 	info := &rpc.PointInfo{Point: rpc.FromPoint(ident.Point{Group: ident.GroupID{UUID: ident.UUID{1}}, End: ident.Seq(len(p.points))})}
 	for _, name := range slices.Sorted(maps.Keys(volumes)) {
 		id, data := VolumeID(name), bytes.Clone(volumes[name])
 		var state leaf.State
 		for b := uint64(0); b*leaf.BlockSize < uint64(len(data)); b++ {
-			state = state.Replace(id, b, 0, leafAt(data, b))
+			state = state.Replace(id, b, 0, leafAt(p.Scheme, data, b))
 		}
 
 		hash := state.Bytes()
@@ -57,6 +62,7 @@ func (p *Provider) Commit(volumes map[string][]byte) *rpc.PointInfo {
 			Size:      int64(len(data)),
 			BlockSize: 512,
 			StateHash: hash[:],
+			Scheme:    rpc.FromScheme(p.Scheme),
 		})
 	}
 
@@ -72,9 +78,9 @@ func blockAt(data []byte, block uint64) (content [leaf.BlockSize]byte) {
 	return content
 }
 
-func leafAt(data []byte, block uint64) leaf.Leaf {
+func leafAt(scheme leaf.Scheme, data []byte, block uint64) leaf.Leaf {
 	content := blockAt(data, block)
-	return leaf.Of(content[:])
+	return scheme.Of(int64(block), content[:])
 }
 
 func (p *Provider) volume(point *rpc.Point, id []byte) []byte {
@@ -113,9 +119,24 @@ func (p *Provider) Invoke(ctx context.Context, method string, request, reply any
 
 // Leaves implements blocksync.Points.
 func (p *Provider) Leaves(_ context.Context, r *rpc.LeavesRequest) (*rpc.LeavesReply, error) {
+	scheme, err := rpc.ToScheme(r.Scheme)
+	if err != nil {
+		return nil, err
+	}
+	if p.Unkeyed {
+		scheme = leaf.Scheme{}
+	}
+
 	reply, data := &rpc.LeavesReply{}, p.volume(r.Point, r.Volume)
-	for i := range uint64(r.Count) {
-		reply.Leaves = binary.LittleEndian.AppendUint64(reply.Leaves, uint64(leafAt(data, r.First+i)))
+	for block := int64(r.First); block < int64(r.First)+int64(r.Count); block++ {
+		l := leafAt(scheme, data, uint64(block))
+		if l != 0 && scheme.KeyAt(block) != p.schemes[r.Point.End-1].KeyAt(block) {
+			if p.Damaged.Touches(target.Range{Off: block * leaf.BlockSize, Len: leaf.BlockSize}) {
+				return nil, rpc.ErrDamaged
+			}
+			p.Hashed.Add(1)
+		}
+		reply.Leaves = binary.LittleEndian.AppendUint64(reply.Leaves, uint64(l))
 	}
 	return reply, nil
 }
