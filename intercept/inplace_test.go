@@ -121,7 +121,7 @@ func (c *inPlaceCase) overwrite(ctx context.Context, p *InPlace) error {
 }
 
 func (c *inPlaceCase) write(r *Restoring, point int) error {
-	err := r.Retarget(c.origins[point])
+	err := r.Retarget(context.Background(), c.origins[point])
 	for i, content := range c.contents[point] {
 		for off := 0; off < len(content) && err == nil; off += leaf.BlockSize {
 			err = r.WriteAt(i, content[off:min(off+leaf.BlockSize, len(content))], int64(off))

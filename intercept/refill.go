@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -69,22 +71,63 @@ func (p InPlace) BeginRestore(ctx context.Context, dir string, opt Options, o Or
 	return r, nil
 }
 
-// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes,
-// sizes or leaf schemes. In that case, call BeginRestore again, which reuses the existing content.
-func (r *Restoring) Retarget(o Origin) error {
+// Retarget changes the point to restore to o, and hashes the blocks again that have another leaf
+// function there. It returns ErrArgument if o has different volumes or sizes. After any error, call
+// BeginRestore again, which reuses the existing content.
+func (r *Restoring) Retarget(ctx context.Context, o Origin) error {
 	if o.Point.IsZero() || o.Point.Group != r.origin.Point.Group {
 		return fmt.Errorf("point %s: %w", o.Point, ErrArgument)
 	}
 
 	same := slices.EqualFunc(o.Volumes, r.origin.Volumes, func(a, b OriginVolume) bool {
-		a.State, b.State = leaf.State{}, leaf.State{}
+		a.State = b.State
+		a.Scheme = b.Scheme
 		return a == b
 	})
 	if !same {
 		return fmt.Errorf("point %s has other volumes: %w", o.Point, ErrArgument)
 	}
 
+	for i, v := range o.Volumes {
+		r.setHashing(uint32(i), checkpoint.Hashing{Scheme: v.Scheme})
+		if err := r.rehash(ctx, i, v.Scheme.Differs(r.origin.Volumes[i].Scheme)); err != nil {
+			return fmt.Errorf("volume %q: %w", v.Name, err)
+		}
+	}
+
 	r.origin = o
+	return nil
+}
+
+// rehash replaces the leaves of some blocks of a volume with those of its present scheme.
+func (r *Restoring) rehash(ctx context.Context, volume int, blocks leaf.Span) error {
+	v := &r.volumes[volume]
+	end := min(blocks.To*leaf.BlockSize, v.size)
+
+	var buf []byte
+	for off := blocks.From * leaf.BlockSize; off < end; off += refillBytes {
+		if off = r.DataFrom(volume, off, end); off >= end {
+			break
+		}
+
+		n := min(refillBytes, end-off)
+		buf = slices.Grow(buf[:0], int(n))[:n]
+		if err := cmp.Or(r.ReadAt(volume, buf, off), ctx.Err()); err != nil {
+			return err
+		}
+		if err := r.storeLeaves(volume, off, v.base.leavesOf(buf, off)); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// ReadAt fills p with the unverified content of a volume at off.
+func (r *Restoring) ReadAt(volume int, p []byte, off int64) error {
+	if _, err := r.volumes[volume].base.file.ReadAt(p, off); err != nil {
+		return fmt.Errorf("base at %d: %w", off, err)
+	}
 	return nil
 }
 
@@ -104,8 +147,8 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 		p := make([]byte, leaf.BlockSize)
 		off := (first + int64(i)) * leaf.BlockSize
 		p = p[:min(int64(len(p)), r.volumes[volume].size-off)]
-		if _, err := b.file.ReadAt(p, off); err != nil {
-			return nil, fmt.Errorf("base at %d: %w", off, err)
+		if err := r.ReadAt(volume, p, off); err != nil {
+			return nil, err
 		}
 		out[i] = b.leafOf(first+int64(i), p)
 	}

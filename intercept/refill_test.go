@@ -58,7 +58,7 @@ func TestRefill(t *testing.T) {
 
 	differing(t, r, o, want, 1+nonzero(want[1]))
 	o, want = another(rng, o, want)
-	if err := r.Retarget(o); err != nil {
+	if err := r.Retarget(context.Background(), o); err != nil {
 		t.Fatal(err)
 	}
 	if n := differing(t, r, o, want, -1); n < 20 {
@@ -94,7 +94,7 @@ func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int)
 		for j, l := range have {
 			off := j * leaf.BlockSize
 			block := b[off:min(off+leaf.BlockSize, len(b))]
-			if l == leaf.Of(block) {
+			if l == (leaf.Key{}).Of(block) {
 				continue
 			}
 			n++
@@ -125,14 +125,14 @@ func another(rng *rand.Rand, o Origin, content [][]byte) (Origin, [][]byte) {
 		id := o.Volumes[i].ID
 		for off := 0; off < len(b); off += leaf.BlockSize {
 			block := next[i][off:min(off+leaf.BlockSize, len(b))]
-			was := leaf.Of(block)
+			was := (leaf.Key{}).Of(block)
 			switch rng.IntN(8) {
 			case 0:
 				clear(block)
 			case 1, 2:
 				block[rng.IntN(len(block))] ^= 1
 			}
-			o.Volumes[i].State = o.Volumes[i].State.Replace(id, uint64(off/leaf.BlockSize), was, leaf.Of(block))
+			o.Volumes[i].State = o.Volumes[i].State.Replace(id, uint64(off/leaf.BlockSize), was, (leaf.Key{}).Of(block))
 		}
 	}
 
@@ -193,7 +193,7 @@ func TestAimRefuses(t *testing.T) {
 		other := o
 		other.Volumes = append([]OriginVolume(nil), o.Volumes...)
 		change(&other)
-		if err := r.Retarget(other); !errors.Is(err, ErrArgument) {
+		if err := r.Retarget(context.Background(), other); !errors.Is(err, ErrArgument) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -30,8 +30,9 @@ type Continued struct {
 // Held is the content of an image: its volume at a recovery point, at which the volume has its
 // present size.
 type Held struct {
-	Point ident.Point
-	State leaf.State
+	Point  ident.Point
+	State  leaf.State
+	Scheme leaf.Scheme // of State
 }
 
 // heldImages has the images whose content is known, by volume.
@@ -129,6 +130,7 @@ func (opt *RestoreOptions) adoptImages(ctx context.Context, start startPoint, pa
 		images[v.Volume] = intercept.Image{Path: paths[v.Name], Unwritten: known}
 		if known {
 			origin.Volumes[i].State = content.State
+			origin.Volumes[i].Scheme = content.Scheme
 			diverged = diverged || content.Point != start.head
 			total += v.Size
 		}
@@ -147,6 +149,7 @@ func (opt *RestoreOptions) adoptImages(ctx context.Context, start startPoint, pa
 		}
 
 		v.State = content.State
+		v.Scheme = content.Scheme
 
 		err := opt.Content.Source(content.Point, v, nil).Scan(ctx, withEmptyVolume(v.Size), func(b *blocksync.Batch) error {
 			for from, to := range b.Runs() {

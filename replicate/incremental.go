@@ -139,7 +139,10 @@ func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) er
 		return err
 	}
 
-	if s.into.Complete() == nil { // the new point has the same content
+	// An equal state hash proves that the directory has the point's content, unless it is unkeyed.
+	unkeyed := slices.ContainsFunc(o.Volumes, func(v intercept.OriginVolume) bool { return !v.Scheme.Keyed() })
+	conclusive := !unkeyed || s.opt.HashesOnly
+	if conclusive && s.into.Complete() == nil {
 		s.reached(o.Point)
 		return nil
 	}
@@ -173,7 +176,8 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 	}
 
 	if s.into != nil {
-		if err = s.into.Retarget(o); !errors.Is(err, intercept.ErrArgument) {
+		if err = s.into.Retarget(ctx, o); !errors.Is(err, intercept.ErrArgument) {
+			s.failed = err != nil
 			return err
 		}
 		s.into.Abort() // a volume was added, removed or grown
@@ -210,6 +214,7 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 			Volume: v.ID,
 			Size:   v.Size,
 			State:  v.State,
+			Scheme: v.Scheme,
 		}, nearVolume{s.opt.Near, v.ID})
 	}
 
@@ -273,6 +278,13 @@ func (s *IncrementalRestore) destination(i int, v intercept.OriginVolume, progre
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.into.DataFrom(i, off, end)
+		},
+		Read: func(p []byte, off int64) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			err := s.into.ReadAt(i, p, off)
+			s.failed = s.failed || err != nil // a restore in place writes before it reads
+			return err
 		},
 		Leaves: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) {
 			s.mu.Lock()

@@ -79,6 +79,10 @@ func createEmptyLike(old *intercept.Group, dir string, opt intercept.Options) er
 	}
 
 	err = g.SetLocalCopy(old.LocalCopy())
+	if err == nil {
+		err = g.SetLeafKey(old.LeafKey())
+	}
+
 	for _, v := range old.Volumes() {
 		_, failed := g.CreateVolume(intercept.VolumeSpec{
 			ID:        v.ID(),

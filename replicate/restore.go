@@ -170,6 +170,7 @@ func (s startPoint) origin() intercept.Origin {
 			Size:      v.Size,
 			BlockSize: v.BlockSize,
 			State:     v.State,
+			Scheme:    v.Scheme,
 		})
 	}
 	return origin

@@ -67,26 +67,26 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 		shared[i] = make([]int, len(volumes))
 	}
 
-	blocks, zero := volumes[0].Size/leaf.BlockSize, leaf.Of(leaf.ZeroPage[:])
+	blocks, scheme := volumes[0].Size/leaf.BlockSize, volumes[0].Scheme
 	count, runs := min(blocks, sampleBlocks), min((blocks+sampleBlocks-1)/sampleBlocks, sampleRuns)
 	for run := range runs {
 		first := (blocks - count) * run / max(runs-1, 1)
 		stored := make([][]leaf.Leaf, len(volumes))
 		for j, v := range volumes {
 			var err error
-			if stored[j], err = content.Leaves(ctx, head, v.Volume, v.Scheme, uint64(first), int(count)); err != nil && !errors.Is(err, rpc.ErrDamaged) {
+			if stored[j], err = content.Leaves(ctx, head, v.Volume, scheme, uint64(first), int(count)); err != nil && !errors.Is(err, rpc.ErrDamaged) {
 				return nil, fmt.Errorf("comparing the disk of volume %s with its newest point: %w", v.Name, err)
 			}
 		}
 
 		for i, v := range volumes {
-			found, err := imageLeaves(paths[v.Name], first, count)
+			found, err := imageLeaves(scheme, paths[v.Name], first, count)
 			if err != nil {
 				return nil, fmt.Errorf("%w: disk of volume %s: %w", intercept.ErrImage, v.Name, err)
 			}
 			for j, leaves := range stored {
 				for k, l := range leaves[:min(len(leaves), len(found))] {
-					if l == found[k] && l != zero {
+					if l == found[k] && l != 0 {
 						shared[i][j]++
 					}
 				}
@@ -110,7 +110,7 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 }
 
 // imageLeaves hashes count blocks of a file or device, from block first on.
-func imageLeaves(path string, first, count int64) ([]leaf.Leaf, error) {
+func imageLeaves(scheme leaf.Scheme, path string, first, count int64) ([]leaf.Leaf, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -121,11 +121,5 @@ func imageLeaves(path string, first, count int64) ([]leaf.Leaf, error) {
 	if _, err := f.ReadAt(b, first*leaf.BlockSize); err != nil {
 		return nil, err
 	}
-
-	leaves := make([]leaf.Leaf, 0, count)
-	for block := range slices.Chunk(b, leaf.BlockSize) {
-		leaves = append(leaves, leaf.Of(block))
-	}
-
-	return leaves, nil
+	return scheme.Append(nil, first, b), nil
 }
