@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	openWait   = 10 * time.Second // after this, a query is answered without the image, which continues to open
+	openWait   = 10 * time.Second // after this, a query is answered with the hits so far; an image continues to open
 	volumesMax = 4096             // in the hits of one seed; gateways choose the IDs
 )
 
@@ -37,15 +37,20 @@ func (s *Set) Find(ctx context.Context, q blockref.SeedQuery) (uint64, []int) {
 	ctx, cancel := context.WithTimeout(ctx, openWait)
 	defer cancel()
 
+	all := slices.DeleteFunc(s.all(), func(d *seed) bool { return !s.serves(d, q.Gateway) })
+	if !q.Scheme.Key.IsZero() {
+		return s.findKeyed(ctx, all, q)
+	}
+
 	type match struct {
 		*seed
 		hits []int
 	}
 
 	var found []match
-	for _, d := range s.all() {
-		if !s.serves(d, q.Gateway) || ctx.Err() != nil {
-			continue
+	for _, d := range all {
+		if ctx.Err() != nil {
+			break
 		}
 		if hits := slices.DeleteFunc(d.matches(q.Blocks, q.Leaves), func(i int) bool { return q.Leaves[i] == 0 }); len(hits) > 0 {
 			s.noteHits(d, q.Volume.String(), len(hits))
@@ -74,23 +79,28 @@ func (s *Set) Read(ctx context.Context, gateway string, id, first uint64, p []by
 	return s.read(ctx, d, p, int64(first)*blockSize)
 }
 
-// read reads from the start of a block, and checks the whole blocks against their leaves.
+// read is like seed.read, and counts as a use of the seed.
 func (s *Set) read(ctx context.Context, d *seed, p []byte, off int64) error {
-	err := d.image.readAt(ctx, p, off, func(data []byte) error {
+	err := d.read(ctx, p, off)
+	if err == nil {
+		s.noteUse(d, len(p))
+	}
+	return err
+}
+
+// read reads from the start of a block, and checks the whole blocks against their leaves.
+func (d *seed) read(ctx context.Context, p []byte, off int64) error {
+	return d.image.readAt(ctx, p, off, func(data []byte) error {
 		var blocks []uint64
 		var leaves []leaf.Leaf
 		for at := 0; at+blockSize <= len(data); at += blockSize {
-			blocks, leaves = append(blocks, uint64(off+int64(at))/blockSize), append(leaves, leaf.Of(data[at:][:blockSize]))
+			blocks, leaves = append(blocks, uint64(off+int64(at))/blockSize), append(leaves, leaf.Key{}.Of(data[at:][:blockSize]))
 		}
 		if len(d.matches(blocks, leaves)) != len(blocks) {
 			return fmt.Errorf("%s has changed or is damaged near offset %d; add it again", d.Source, off)
 		}
 		return nil
 	})
-	if err == nil {
-		s.noteUse(d, len(p))
-	}
-	return err
 }
 
 func (s *Set) noteHits(d *seed, volume string, n int) {

@@ -68,7 +68,7 @@ func (w *writer) WriteAt(p []byte, off int64) error {
 	var entries []byte
 	number := off / blockSize
 	for block := range slices.Chunk(p, blockSize) {
-		l := leaf.Of(block)
+		l := leaf.Key{}.Of(block)
 		if l != 0 {
 			w.sample(number)
 		}

@@ -91,7 +91,7 @@ func (r *rig) copied(v byte, content []byte, off int64) (n int) {
 	r.t.Helper()
 	q := blockref.SeedQuery{Gateway: "gw", Volume: volume(v)}
 	for block := range slices.Chunk(content, blockSize) {
-		q.Blocks, q.Leaves = append(q.Blocks, uint64(off/blockSize)+uint64(len(q.Blocks))), append(q.Leaves, leaf.Of(block))
+		q.Blocks, q.Leaves = append(q.Blocks, uint64(off/blockSize)+uint64(len(q.Blocks))), append(q.Leaves, leaf.Key{}.Of(block))
 	}
 
 	id, hits := r.Find(r.t.Context(), q)
@@ -197,7 +197,7 @@ func TestSeedServesOnlyItsGateway(t *testing.T) {
 		_, hits := r.Find(t.Context(), blockref.SeedQuery{
 			Gateway: "gw",
 			Blocks:  []uint64{0},
-			Leaves:  []leaf.Leaf{leaf.Of(content)},
+			Leaves:  []leaf.Leaf{leaf.Key{}.Of(content)},
 		})
 
 		if err := r.Read(t.Context(), "gw", 1, 0, content); (err == nil) != c.serves || (len(hits) > 0) != c.serves {
@@ -213,7 +213,7 @@ func TestMachinesFromOneTemplateKeepTheirOwnSeeds(t *testing.T) {
 
 	closest, err := r.Closest(t.Context(), volume(2), int64(len(b)), func(blocks []int64) (leaves []leaf.Leaf, _ error) {
 		for _, block := range blocks {
-			leaves = append(leaves, leaf.Of(b[block*blockSize:][:blockSize]))
+			leaves = append(leaves, leaf.Key{}.Of(b[block*blockSize:][:blockSize]))
 		}
 		return leaves, nil
 	})

@@ -25,4 +25,5 @@ type SeedQuery struct {
 	Volume  ident.VolumeID
 	Blocks  []uint64    // ascending
 	Leaves  []leaf.Leaf // one for each block
+	Scheme  leaf.Scheme // of Leaves
 }

@@ -66,11 +66,17 @@ func (s *SeedService) FindInSeeds(ctx context.Context, r *rpc.FindInSeedsRequest
 		return nil, err
 	}
 
+	scheme, err := rpc.ToScheme(r.GetQuery().GetScheme())
+	if err != nil {
+		return nil, err
+	}
+
 	seed, hits := s.local.Find(ctx, blockref.SeedQuery{
 		Gateway: r.GetGateway(),
 		Volume:  ident.VolumeID{UUID: volume},
 		Blocks:  blocks,
 		Leaves:  leaves,
+		Scheme:  scheme,
 	})
 
 	reply.Seed = seed
