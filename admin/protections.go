@@ -39,7 +39,7 @@ type Rounds interface {
 
 func protectionRoutes(b Protections) []*route {
 	disk := func(in calls.RoundRangeIn) api.RoundDiskName {
-		return api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk, Check: in.Check}
+		return api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk, Check: in.Check, Keyed: in.Keyed}
 	}
 
 	return []*route{

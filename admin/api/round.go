@@ -37,6 +37,8 @@ type Round struct {
 	Checks []RoundCheck `json:"checks,omitempty" doc:"one for each disk, in the same order"`
 
 	MaySkip bool `json:"may_skip,omitempty" doc:"if no disk has changed, the round may be sealed as skipped"`
+
+	HashKey []byte `json:"hash_key,omitempty" doc:"32 random bytes, with which the round's keyed chunk hashes are computed"`
 }
 
 // RoundCheck says what a round must read of one disk besides its changes. All ranges consist of
@@ -139,4 +141,5 @@ type RoundDiskName struct {
 	Machine, Round, Disk string
 
 	Check bool // the call belongs to a check, which leads to no write
+	Keyed bool // the call asks for hashes with Round.HashKey
 }

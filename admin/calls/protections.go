@@ -132,6 +132,7 @@ type RoundRangeIn struct {
 	Len  int64  `query:"len" doc:"bytes"`
 
 	Check bool `query:"check" doc:"only for hashes: they are for a check, so the disk keeps its since"`
+	Keyed bool `query:"keyed" doc:"only for hashes: compute them with the round's hash_key, so that no guest can cause a collision"`
 }
 
 // SealRoundIn is the input of SealRound.

@@ -1,6 +1,10 @@
 package protect
 
-import "context"
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+)
 
 // DiskReader is a Source whose disks the gateway can read between rounds, so that it needs no copy
 // of them.
@@ -16,6 +20,10 @@ type LocalTarget interface {
 
 	// Backlog returns the Backlog of an open round. The gateway uses disks until the next call.
 	Backlog(machine, round string, disks DiskReader) (Backlog, error)
+
+	// LocalHashes is like RoundHashes, but the gateway chooses the scheme. Without a local copy that
+	// is the volume's own, whose key must not leave the process.
+	LocalHashes(ctx context.Context, at api.RoundDiskName, off, n int64) (Hashes, error)
 }
 
 // Backlog bounds the unsent data at a gateway that keeps no copy of the machine. No write may be in

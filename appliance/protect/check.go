@@ -101,14 +101,14 @@ func (d *Disk) differing(ctx context.Context, src io.ReaderAt, r target.Range, i
 	at.Check = true
 
 	var mu sync.Mutex
-	err = d.scan(ctx, src, r, at, func(_ context.Context, p []byte, off int64, have []uint64) error {
+	err = d.scan(ctx, src, r, at, func(_ context.Context, p []byte, off int64, have *Hashes) error {
 		for chunk := range slices.Chunk(p, ChunkBytes) {
-			if ChunkHash(chunk) != have[0] && !slices.ContainsFunc(ignored, func(l target.Range) bool { return l.Off <= off && off < l.End() }) {
+			if !have.matches(off, chunk) && !slices.ContainsFunc(ignored, func(l target.Range) bool { return l.Off <= off && off < l.End() }) {
 				mu.Lock()
 				list = append(list, target.Range{Off: off, Len: int64(len(chunk))})
 				mu.Unlock()
 			}
-			have, off = have[1:], off+ChunkBytes
+			off += ChunkBytes
 		}
 		return nil
 	})

@@ -32,13 +32,22 @@ const (
 	localHashBytes = workers / 2 * pieceBytes
 )
 
-// ChunkHash returns the hash of a chunk. It is 0 only for a chunk of zeroes.
-func ChunkHash(chunk []byte) uint64 {
-	leaves := make([]leaf.Leaf, 0, LeavesPerChunk)
-	for block := range slices.Chunk(chunk, leaf.BlockSize) {
-		leaves = append(leaves, leaf.Of(block))
-	}
-	return HashOfLeaves(leaves)
+// ChunkHash returns the hash of the chunk at off. It is 0 only for a chunk of zeroes.
+func ChunkHash(scheme leaf.Scheme, off int64, chunk []byte) uint64 {
+	var leaves [LeavesPerChunk]leaf.Leaf
+	return HashOfLeaves(scheme.Append(leaves[:0], off/leaf.BlockSize, chunk))
+}
+
+// Hashes has the ChunkHash of consecutive chunks of a copy.
+type Hashes struct {
+	Scheme leaf.Scheme
+	Off    int64 // of the first chunk
+	List   []uint64
+}
+
+// matches reports whether the copy has chunk at off.
+func (h Hashes) matches(off int64, chunk []byte) bool {
+	return h.List[(off-h.Off)/ChunkBytes] == ChunkHash(h.Scheme, off, chunk)
 }
 
 // HashOfLeaves returns the ChunkHash of the chunk whose blocks have these leaves.
@@ -99,7 +108,7 @@ func (d *Disk) Compare(ctx context.Context, src io.ReaderAt, reason string) erro
 // MarkCompared after the last range.
 func (d *Disk) CompareRange(ctx context.Context, src io.ReaderAt, r target.Range, reason string) error {
 	d.round.Comparing(cmp.Or(d.Reason, reason))
-	return d.scan(ctx, src, r, d.name, func(ctx context.Context, p []byte, off int64, have []uint64) error {
+	return d.scan(ctx, src, r, d.name, func(ctx context.Context, p []byte, off int64, have *Hashes) error {
 		_, err := d.SendDiffering(ctx, p, off, have)
 		return err
 	})
@@ -107,7 +116,7 @@ func (d *Disk) CompareRange(ctx context.Context, src io.ReaderAt, r target.Range
 
 // visitor receives the source's content at off, with the hashes of the copy's chunks there. It must
 // not keep or modify p.
-type visitor func(ctx context.Context, p []byte, off int64, have []uint64) error
+type visitor func(ctx context.Context, p []byte, off int64, have *Hashes) error
 
 // scan calls visit concurrently for the pieces of r, except for holes of src in which the copy is
 // zero too.
@@ -142,17 +151,17 @@ func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderA
 		batch = localHashBytes
 	}
 
-	var have []uint64 // from off on
+	var rest Hashes // from off on
 	for off := start; off < start+n && ctx.Err() == nil; off += pieceBytes {
-		if len(have) == 0 {
-			if have, err = d.target.RoundHashes(ctx, at, off, min(batch, start+n-off)); err != nil {
+		if len(rest.List) == 0 {
+			if rest, err = d.hashes(ctx, at, off, min(batch, start+n-off)); err != nil {
 				return err
 			}
 		}
 
 		size := min(pieceBytes, start+n-off)
-		hashes := have[:chunks(size)]
-		have = have[len(hashes):]
+		hashes := &Hashes{Scheme: rest.Scheme, Off: off, List: rest.List[:chunks(size)]}
+		rest.List = rest.List[len(hashes.List):]
 
 		for len(data) > 0 && data[0].End() <= off {
 			data = data[1:]
@@ -165,7 +174,7 @@ func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderA
 			continue
 		}
 
-		if slices.Max(hashes) != 0 {
+		if slices.Max(hashes.List) != 0 {
 			g.Go(func() error { return visit(ctx, hole[:size], off, hashes) })
 		}
 
@@ -194,7 +203,7 @@ func (d *Disk) readPiece(src io.ReaderAt, off, n int64, use func([]byte) error) 
 // SendDiffering sends the chunks of p, which was read at off, whose hashes differ from have. With a
 // nil have it sends all. Chunks of zeroes are sent without their data. It returns the number of
 // bytes that differed.
-func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []uint64) (differed int64, err error) {
+func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have *Hashes) (differed int64, err error) {
 	type action int
 	const (
 		skip action = iota
@@ -216,7 +225,7 @@ func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []ui
 
 	for at := 0; at < len(p); at += ChunkBytes {
 		chunk, next := p[at:min(at+ChunkBytes, len(p))], write
-		if have != nil && have[at/ChunkBytes] == ChunkHash(chunk) {
+		if have != nil && have.matches(off+int64(at), chunk) {
 			next = skip
 		} else if leaf.IsZero(chunk) {
 			next = zero

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 )
 
@@ -25,7 +26,7 @@ func (m *memoryTarget) RoundHashes(_ context.Context, _ api.RoundDiskName, off, 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for chunk := range slices.Chunk(m.content[off:off+n], ChunkBytes) {
-		hashes = append(hashes, ChunkHash(chunk))
+		hashes = append(hashes, ChunkHash(leaf.Scheme{}, 0, chunk))
 	}
 	return api.EncodeRoundHashes(hashes).Decode(chunks(n)), nil
 }
@@ -109,7 +110,7 @@ func TestIncompleteCopyFails(t *testing.T) {
 func TestChunkHash(t *testing.T) {
 	short := bytes.Repeat([]byte("weir"), 1152)
 	padded := append(slices.Clone(short), make([]byte, ChunkBytes-len(short))...)
-	if got := ChunkHash(short); got != 0x2cf0b17a661c268a || got != ChunkHash(padded) || ChunkHash(make([]byte, ChunkBytes)) != 0 {
-		t.Errorf("the hash is %#x, and with padding %#x", got, ChunkHash(padded))
+	if got := ChunkHash(leaf.Scheme{}, 0, short); got != 0x2cf0b17a661c268a || got != ChunkHash(leaf.Scheme{}, 0, padded) || ChunkHash(leaf.Scheme{}, 0, make([]byte, ChunkBytes)) != 0 {
+		t.Errorf("the hash is %#x, and with padding %#x", got, ChunkHash(leaf.Scheme{}, 0, padded))
 	}
 }

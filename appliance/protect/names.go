@@ -80,6 +80,10 @@ func (t renamingTarget) RoundHashes(ctx context.Context, at api.RoundDiskName, o
 	return t.next.RoundHashes(ctx, t.rename(at), off, n)
 }
 
+func (t renamingTarget) LocalHashes(ctx context.Context, at api.RoundDiskName, off, n int64) (Hashes, error) {
+	return t.next.LocalHashes(ctx, t.rename(at), off, n)
+}
+
 func (t renamingTarget) WriteRound(ctx context.Context, at api.RoundDiskName, p []byte, off int64) error {
 	return t.next.WriteRound(ctx, t.rename(at), p, off)
 }

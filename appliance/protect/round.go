@@ -2,12 +2,14 @@ package protect
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 )
 
@@ -22,6 +24,7 @@ type Round struct {
 	MaySkip   bool // see Result.Skipped
 	Backlog   Backlog
 
+	hashKey     []byte                              // empty if the gateway offers none
 	hasChecks   bool                                // the gateway knows checks
 	difference  atomic.Pointer[api.RoundDifference] // found by a check
 	done, total atomic.Int64
@@ -53,6 +56,7 @@ type Disk struct {
 // NewRound returns the Round for the reply of t.BeginRound.
 func NewRound(t Target, machine string, begun api.Round) *Round {
 	r := &Round{ID: begun.ID, MaySkip: begun.MaySkip, Backlog: unbounded{}, hasChecks: len(begun.Checks) > 0}
+	r.hashKey = begun.HashKey
 	for _, d := range begun.Disks {
 		r.Disks = append(r.Disks, &Disk{
 			RoundDisk: d,
@@ -143,6 +147,21 @@ func (d *Disk) Zero(ctx context.Context, off, n int64) error {
 // Hashes returns the ChunkHash of each chunk of the copy's current content in [off, off+n). off
 // must be a multiple of ChunkBytes, and n at most api.RoundHashesMax. If the round is then aborted,
 // the next one has no Since for this disk.
-func (d *Disk) Hashes(ctx context.Context, off, n int64) ([]uint64, error) {
-	return d.target.RoundHashes(ctx, d.name, off, n)
+func (d *Disk) Hashes(ctx context.Context, off, n int64) (Hashes, error) {
+	return d.hashes(ctx, d.name, off, n)
+}
+
+func (d *Disk) hashes(ctx context.Context, at api.RoundDiskName, off, n int64) (Hashes, error) {
+	if local, ok := d.target.(LocalTarget); ok {
+		return local.LocalHashes(ctx, at, off, n)
+	}
+
+	key, err := leaf.KeyOf(d.round.hashKey)
+	if err != nil {
+		return Hashes{}, fmt.Errorf("the hash key of round %s: %w", d.round.ID, err)
+	}
+
+	at.Keyed = !key.IsZero()
+	list, err := d.target.RoundHashes(ctx, at, off, n)
+	return Hashes{Scheme: key.Scheme(), Off: off, List: list}, err
 }

@@ -47,8 +47,7 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 		return api.RoundCheck{Lost: out.Lost}
 	}
 
-	requested := slices.ContainsFunc(r.serves, func(q *request) bool { return slices.Contains(q.check, v) })
-	if have, ok := m.checks.Load().coverageOf(v.ID().UUID, d.Size); ok && !requested {
+	if have, ok := m.checks.Load().coverageOf(v.ID().UUID, d.Size); ok && !r.verifies(v) {
 		out.Range = have.due(r.began, m.pace())
 		if slices.ContainsFunc(r.serves, func(q *request) bool { return q.kind == lastRound }) {
 			out.Range = api.Range{} // a slice would prolong the outage
@@ -104,11 +103,15 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 	progress := false
 	for i, d := range r.plan.Disks {
 		id, n := r.volumes[d.Name].ID().UUID, r.checkedBytes(i, reported)
+		keyed := m.checkedWithKey(r, d.Name)
+
 		switch have, ok := m.checks.Load().coverageOf(id, d.Size); {
 		case n == d.Size:
-			all, progress = append(all, covered(id, n, r.began.UTC())), true
+			have = covered(id, n, r.began.UTC())
+			have.Keyed = keyed
+			all, progress = append(all, have), true
 		case ok && n > 0 && r.plan.Checks[i].Range.Off == have.Next:
-			all, progress = append(all, have.advance(n, r.began.UTC(), m.pace())), true
+			all, progress = append(all, have.afterSlice(n, keyed, r.began.UTC(), m.pace())), true
 		case ok:
 			all = append(all, have)
 		}
@@ -118,6 +121,14 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 		return nil
 	}
 	return m.changeChecksLocked(func(c *checkRecord) { c.Coverage = all })
+}
+
+// checkedWithKey reports whether a disk's volume is converted, and r has compared it by keyed hashes.
+func (m *machine) checkedWithKey(r *round, disk string) bool {
+	if m.path.LocalCopy() == intercept.HashesOnly {
+		return r.schemes[disk].Keyed()
+	}
+	return r.volumes[disk].Scheme().Keyed() && !r.unkeyed.Load()
 }
 
 // neglected returns the disks for which the protector has ignored a requested check or a lost

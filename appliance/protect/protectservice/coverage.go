@@ -24,6 +24,7 @@ type coverage struct {
 	Spans  []span     `json:"spans"` // the whole volume, from Next around to Next, and so oldest first
 
 	Urgent bool `json:"urgent,omitempty"` // the rest of this pass is checked in the background, without pacing
+	Keyed  bool `json:"keyed,omitempty"`  // the volume was converted before this pass, which has used only keyed hashes
 }
 
 // span is a part of a volume that was compared at a time or later.
@@ -68,6 +69,25 @@ func (c coverage) due(now time.Time, p pace) api.Range {
 		return api.Range{}
 	}
 	return api.Range{Off: c.Next, Len: min(alignChunk(n), size-c.Next)}
+}
+
+// afterSlice is like advance. The first keyed slice begins an urgent pass over the whole volume,
+// because the unkeyed hashes of earlier rounds may have missed a write.
+func (c coverage) afterSlice(n int64, keyed bool, at time.Time, p pace) coverage {
+	if keyed && !c.Keyed {
+		if c.Next > 0 {
+			again := covered(c.Volume, c.size(), c.Spans[0].At)
+			again.Paced = at
+			again.Urgent = true
+			again.Keyed = true
+			return again
+		}
+		c.Urgent = true
+	}
+
+	next := c.advance(n, at, p)
+	next.Keyed = keyed
+	return next
 }
 
 // advance returns the coverage after n bytes at Next were found equal.

@@ -180,15 +180,13 @@ func (m *machine) changesOf(v *intercept.Volume, p []byte, off int64) (changes [
 	if err := m.checkWholeBlocks(v, off, int64(len(p))); err != nil {
 		return nil, 0, err
 	}
-	if err := v.Leaves(v.Scheme(), have, off/leaf.BlockSize); err != nil {
+
+	scheme := v.Scheme()
+	if err := v.Leaves(scheme, have, off/leaf.BlockSize); err != nil {
 		return nil, 0, err
 	}
 
-	want := make([]leaf.Leaf, len(have))
-	for i := range want {
-		want[i] = leaf.Of(blockdiff.Block(p, i))
-	}
-
+	want := scheme.Append(nil, off/leaf.BlockSize, p)
 	for at, run := range blockdiff.Runs(want, have) {
 		data := p[at*leaf.BlockSize:]
 		data = data[:min(len(data), len(run)*leaf.BlockSize)]
@@ -219,7 +217,7 @@ func (m *machine) restoreLeaves(ctx context.Context) {
 				m.touch()
 				ctx, cancel := context.WithTimeout(ctx, beginPatience)
 				defer cancel()
-				return there.In(scheme).Leaves()(ctx, first, count)
+				return there.LeavesIn(scheme)(ctx, first, count)
 			})
 		}
 

@@ -164,7 +164,10 @@ func (m *machine) restoreSealed(ctx context.Context, v *intercept.Volume) error 
 	}
 
 	if m.path.LocalCopy() != intercept.FullCopy { // only the leaves describe such a volume
-		dst.Leaves, dst.DataFrom = blockdiff.Stored(v.Scheme(), v.Leaves), func(off, _ int64) int64 { return off }
+		m.restoreLeaves(ctx)
+		dst.Read = nil
+		dst.Leaves = blockdiff.Stored(sealed.Scheme(), v.Leaves)
+		dst.DataFrom = func(off, _ int64) int64 { return off }
 	}
 	return sealed.Sync(ctx, dst, nil)
 }

@@ -16,12 +16,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/poison"
-	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -35,6 +32,11 @@ type round struct {
 	volumes map[string]*intercept.Volume // by disk
 	serves  []*request
 	stalled bool // replication was waiting for a round when this one began
+
+	hashKey   leaf.Key               // of the chunk hashes, if the gateway has the content
+	schemes   map[string]leaf.Scheme // of the volumes when the round began, by disk
+	unkeyed   atomic.Bool            // the protector has asked for hashes without a key
+	refreshed sync.Once              // fetches the leaves that a piece of the conversion has made stale
 
 	firstChange sync.Once // opens the round in the write path
 	written     atomic.Int64
@@ -140,15 +142,22 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 		lease:   cmp.Or(seconds(in.Lease), leaseDefault),
 		volumes: make(map[string]*intercept.Volume),
 		damaged: make(map[chunkName]bool),
+		hashKey: leaf.NewKey(),
+		schemes: make(map[string]leaf.Scheme),
 	}
 
 	out := api.Round{ID: r.id}
+	if m.path.LocalCopy() == intercept.FullCopy {
+		out.HashKey = r.hashKey.Bytes()
+	}
+
 	for _, d := range in.Disks {
 		v, err := m.volumeFor(ctx, d)
 		if err != nil {
 			return api.Round{}, nil, fmt.Errorf("disk %s: %w", d.Name, err)
 		}
 		r.volumes[d.Name], out.Disks = v, append(out.Disks, m.stored.Load().plan(d, v))
+		r.schemes[d.Name] = v.Scheme()
 	}
 
 	if err := m.applyInheritedLocked(r, out.Disks); err != nil {
@@ -214,81 +223,6 @@ func (m *machine) use(at api.RoundDiskName, off, n int64, f func(*round, *interc
 		return fmt.Errorf("%w: disk %s: %w", api.ErrInvalid, at.Disk, err)
 	}
 	return f(r, v)
-}
-
-// hashes returns the chunk hashes of a range of a disk's volume.
-func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error) {
-	if off%protect.ChunkBytes != 0 || n > api.RoundHashesMax {
-		return nil, fmt.Errorf("%w: hashes must begin at a multiple of %d, and cover at most %d bytes", api.ErrInvalid, protect.ChunkBytes, api.RoundHashesMax)
-	}
-	if err := m.checkUndamaged(at.Disk); err != nil && !at.Check && !m.damageAllowed.Load() {
-		return nil, err
-	}
-
-	// What a comparison writes is not in the source's list of changes.
-	err := m.use(at, off, n, func(*round, *intercept.Volume) error {
-		if d, _ := m.stored.Load().disk(at.Disk); d.Since == "" || at.Check {
-			return nil
-		}
-		return m.change(func(r *record) { r.forget(at.Disk, "the comparison of disk "+at.Disk+" was interrupted") })
-	})
-	if err != nil {
-		return nil, err
-	}
-
-	out := make([]uint64, (n+protect.ChunkBytes-1)/protect.ChunkBytes)
-	buf := readBuffers.Get().(*[readStep]byte)
-	defer readBuffers.Put(buf)
-
-	for next, end := off, off+n; next < end && err == nil; {
-		err = ctx.Err()
-		if err == nil {
-			err = m.use(at, off, n, func(r *round, v *intercept.Volume) error {
-				if next = v.DataFrom(next, end); next == end {
-					return nil
-				}
-
-				next -= next % protect.ChunkBytes
-				for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
-					hash, damaged := m.chunkHash(v, chunk, next)
-					if at.Check && damaged {
-						m.mu.Lock()
-						r.damaged[chunkName{at.Disk, next}] = true
-						m.mu.Unlock()
-					}
-					out[(next-off)/protect.ChunkBytes] = hash
-					next += int64(len(chunk))
-				}
-
-				return nil
-			})
-		}
-	}
-
-	return out, err
-}
-
-// chunkHash returns the hash of the chunk at off, which has the length of buf. It reads whatever
-// the gateway should keep, and returns a random hash if that fails, so that a comparison replaces
-// the chunk.
-func (m *machine) chunkHash(v *intercept.Volume, buf []byte, off int64) (hash uint64, damaged bool) {
-	switch m.path.LocalCopy() {
-	case intercept.HashesOnly:
-		leaves := make([]leaf.Leaf, blockdiff.Blocks(int64(len(buf))))
-		if v.Leaves(v.Scheme(), leaves, off/leaf.BlockSize) == nil && !slices.Contains(leaves, leaf.Bad) {
-			return protect.HashOfLeaves(leaves), false
-		}
-	case intercept.Refilling:
-		if v.ReadKept(buf, off) == nil {
-			return protect.ChunkHash(buf), false
-		}
-	default:
-		if v.Inspect(buf, off) == nil {
-			return protect.ChunkHash(buf), poison.Check(v.ID(), buf, off) != nil
-		}
-	}
-
-	return protect.ChunkHash([]byte(rand.Text())), true
 }
 
 // dropRound closes the open round once none of its calls uses a volume any more, and returns it, or

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -395,7 +396,7 @@ func TestUnchangedData(t *testing.T) {
 			damaged := make([]byte, chunk)
 			r.expect(r.volume("a").Inspect(damaged, 0) != nil, "the volume is not damaged")
 			hashes, err := r.hashes(r.t.Context(), diskIn(r.begun(), "a"), 0, chunk)
-			r.expect(err == nil && hashes[0] != protect.ChunkHash(damaged), "a comparison can skip the damaged chunk")
+			r.expect(err == nil && hashes[0] != protect.ChunkHash(leaf.Scheme{}, 0, damaged), "a comparison can skip the damaged chunk")
 			r.must(r.write(diskIn(r.begun(), "a"), damaged, 0)) // even what a failed read leaves in its buffer
 			r.expect(bytes.HasPrefix(r.content("a"), damaged), "the block was not replaced")
 		},

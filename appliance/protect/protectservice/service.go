@@ -306,6 +306,15 @@ func (s *Service) RoundHashes(ctx context.Context, at api.RoundDiskName, off, n 
 	return m.hashes(ctx, at, off, n)
 }
 
+// LocalHashes implements protect.LocalTarget.
+func (s *Service) LocalHashes(ctx context.Context, at api.RoundDiskName, off, n int64) (protect.Hashes, error) {
+	m, err := s.find(at.Machine)
+	if err != nil {
+		return protect.Hashes{}, err
+	}
+	return m.localHashes(ctx, at, off, n)
+}
+
 // WriteRound implements protect.Target.
 func (s *Service) WriteRound(_ context.Context, at api.RoundDiskName, p []byte, off int64) error {
 	m, err := s.find(at.Machine)

@@ -34,6 +34,7 @@ func (t Target) RoundHashes(ctx context.Context, at api.RoundDiskName, off, n in
 		Off:     off,
 		Len:     n,
 		Check:   at.Check,
+		Keyed:   at.Keyed,
 	})
 	if err != nil {
 		return nil, err

@@ -121,7 +121,7 @@ func sendSmall(ctx context.Context, d *protect.Disk, src io.ReaderAt) error {
 			_, err = src.ReadAt(piece, off)
 		}
 		if err == nil {
-			_, err = d.SendDiffering(ctx, piece, off, have)
+			_, err = d.SendDiffering(ctx, piece, off, &have)
 		}
 		if err != nil {
 			return fmt.Errorf("copying %s: %w", d.Name, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 const diskSize = 64 << 20
@@ -194,7 +195,7 @@ func (r *rig) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int64)
 		r.hashed += n
 	}
 	for end := off + n; off < end; off += protect.ChunkBytes {
-		hashes = append(hashes, protect.ChunkHash(r.copies[at.Disk][off:min(off+protect.ChunkBytes, end)]))
+		hashes = append(hashes, protect.ChunkHash(leaf.Scheme{}, 0, r.copies[at.Disk][off:min(off+protect.ChunkBytes, end)]))
 	}
 	return hashes, nil
 }

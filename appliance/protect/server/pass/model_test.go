@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/server/marks"
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 // The model's disks consist of cells. A cell holds the number of the last write to it in its first
@@ -280,7 +281,7 @@ func (g gateway) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int
 		for i, v := range cells {
 			binary.LittleEndian.PutUint64(chunk[i*cellBytes:], v)
 		}
-		hashes = append(hashes, protect.ChunkHash(chunk[:len(cells)*cellBytes]))
+		hashes = append(hashes, protect.ChunkHash(leaf.Scheme{}, 0, chunk[:len(cells)*cellBytes]))
 	}
 	return hashes, nil
 }
