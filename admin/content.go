@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"mime"
@@ -28,6 +30,14 @@ type Content interface {
 	// DataRanges returns ranges of [off, off+n) outside of which everything is zero, in address
 	// order.
 	DataRanges(off, n int64) ([]api.Range, error)
+}
+
+// HashedContent is Content that has a state hash.
+type HashedContent interface {
+	Content
+	// AppendState returns a stream of content, which is the bytes at off, and then of their share in
+	// the state hash. It returns api.ErrInvalid unless off is the start of a block.
+	AppendState(content io.ReadCloser, off int64) (io.ReadCloser, error)
 }
 
 // PointFiles reads the files of points.
@@ -94,6 +104,9 @@ func contentRoutes(b Backend, log *slog.Logger) []*route {
 			off, n, err := in.Within(c.Size())
 			if err != nil {
 				return err
+			}
+			if in.WithState {
+				return sendWithState(ctx, w, c, api.Range{Off: off, Len: n}, log)
 			}
 			return sendContent(ctx, w, NewContentReader(ctx, c, off, n), n, "", log)
 		}),
@@ -196,6 +209,22 @@ func sendContent(ctx context.Context, w http.ResponseWriter, content io.ReadClos
 	}
 
 	return nil
+}
+
+// sendWithState streams a range of a volume, and then its share in the state hash.
+func sendWithState(ctx context.Context, w http.ResponseWriter, c Content, r api.Range, log *slog.Logger) error {
+	const stateBytes = 16
+	hashed, ok := c.(HashedContent)
+	if !ok {
+		return fmt.Errorf("%w: the volume has no state hash", api.ErrUnsupported)
+	}
+
+	content := NewContentReader(ctx, c, r.Off, r.Len)
+	stream, err := hashed.AppendState(content, r.Off)
+	if err != nil {
+		return errors.Join(err, content.Close())
+	}
+	return sendContent(ctx, w, stream, r.Len+stateBytes, "", log)
 }
 
 // readStep fills p from content, which has left bytes. It reads the last step up to the end of the

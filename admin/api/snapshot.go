@@ -34,6 +34,8 @@ type SnapshotVolume struct {
 	State  string       `json:"state_hash"`
 	Chunks []ChunkCount `json:"chunks,omitempty" doc:"the changes to the volume in the point's epoch; left out in lists"`
 
+	Keyed bool `json:"keyed,omitempty" doc:"only a daemon can compute state_hash; see with_state of readPoint"`
+
 	Earlier bool `json:"earlier,omitempty" doc:"set by weir snapshot list: another volume has this name now"`
 }
 

@@ -75,6 +75,8 @@ type ReadPointIn struct {
 	Point  string `path:"point"`
 	Volume string `path:"volume"`
 	Part
+
+	WithState bool `query:"with_state" doc:"append 16 bytes: the share of the sent blocks in the volume's state hash; off must be a multiple of 4096"`
 }
 
 // ListPointFilesIn is the input of ListPointFiles.

@@ -31,6 +31,19 @@ func (c *Client) PointContent(ctx context.Context, group, point, volume string, 
 	return r, err
 }
 
+// PointContentWithState is like PointContent, but the stream ends with 16 more bytes: the share of
+// the content in the volume's state hash. off must be the start of a block.
+func (c *Client) PointContentWithState(ctx context.Context, group, point, volume string, off, n int64) (io.ReadCloser, error) {
+	r, _, err := Open(ctx, c, calls.ReadPoint, calls.ReadPointIn{
+		Group:     group,
+		Point:     point,
+		Volume:    volume,
+		Part:      calls.Part{Off: off, Len: n},
+		WithState: true,
+	})
+	return r, err
+}
+
 // PointFiles lists a directory of a volume at a point; at most limit entries, 0 for as many as the
 // server lists.
 func (c *Client) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {

@@ -302,6 +302,7 @@ func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 			ID:    UUID(v.GetVolume()),
 			Size:  v.GetSize(),
 			State: fmt.Sprintf("%x", v.GetStateHash()),
+			Keyed: v.GetScheme() != nil,
 		})
 	}
 

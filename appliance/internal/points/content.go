@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/appliance/transfer/export"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -52,7 +54,18 @@ type pointContent struct {
 	reading *reading // nil if the caller has pinned the point
 }
 
-var _ admin.Content = pointContent{}
+// hashedContent is a pointContent with its state hash.
+type hashedContent struct {
+	pointContent
+	volume export.Volume
+}
+
+var _ admin.HashedContent = hashedContent{}
+
+// AppendState implements admin.HashedContent.
+func (c hashedContent) AppendState(content io.ReadCloser, off int64) (io.ReadCloser, error) {
+	return c.volume.AppendState(content, off)
+}
 
 // readings tracks the points that are being read over the admin port. The zero value is ready, and
 // it is safe for concurrent use.
@@ -66,6 +79,7 @@ type readings struct {
 // reading is one pinned point.
 type reading struct {
 	device  *pointdev.Device
+	volume  export.Volume
 	release func()
 	until   atomic.Int64 // Unix time in nanoseconds
 	timer   *time.Timer  // checks for expiry; guarded by readings.mu
@@ -108,17 +122,21 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		if err != nil {
 			return nil, err
 		}
+		v, _, err := exported(d, info)
+		if err != nil {
+			return nil, err
+		}
 		release, err := s.pins.Pin(ctx, "content of "+d.Name, d.Point)
 		if err != nil {
 			return nil, err
 		}
 		end := s.useLocalContent(d, info)
-		return &reading{device: d, release: func() { end(); release() }}, nil
+		return &reading{device: d, volume: v, release: func() { end(); release() }}, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return pointContent{r.device, r}, nil
+	return hashedContent{pointContent{r.device, r}, r.volume}, nil
 }
 
 // Close releases all pinned points, and refuses further reads.

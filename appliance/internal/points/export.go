@@ -86,12 +86,19 @@ func (s *Reader) checkExport(in *api.Export) error {
 
 // exported returns the size and state hash that the exported volume must have.
 func exported(d *pointdev.Device, info *rpc.PointInfo) (v export.Volume, state string, err error) {
+	var found *rpc.VolumeState
 	for _, x := range info.GetVolumes() {
 		if string(x.GetVolume()) == string(d.Volume.UUID[:]) {
-			state = fmt.Sprintf("%x", x.GetStateHash())
+			found = x
 		}
 	}
-	v, err = export.ParseVolume(d.Volume.String(), d.Size(), state)
+
+	state = fmt.Sprintf("%x", found.GetStateHash())
+	if v, err = export.ParseVolume(d.Volume.String(), d.Size(), state); err != nil {
+		return v, state, err
+	}
+
+	v.Scheme, err = rpc.ToScheme(found.GetScheme())
 	return v, state, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/weirstor/weir/appliance/transfer/extentcopy"
 	"github.com/weirstor/weir/intercept/ident"
@@ -29,9 +30,14 @@ type Source interface {
 
 // Volume describes the volume to export.
 type Volume struct {
-	ID    ident.VolumeID
-	Size  int64      // bytes
-	State leaf.State // state hash from the recovery point's commit
+	ID     ident.VolumeID
+	Size   int64       // bytes
+	State  leaf.State  // state hash from the recovery point's commit
+	Scheme leaf.Scheme // of State
+
+	// served is set if only the daemon knows the scheme. It is the daemon's state hash of the content
+	// that was read so far.
+	served *leaf.State
 }
 
 // ParseVolume builds a Volume from the text form of its ID and state hash.
@@ -91,6 +97,9 @@ func Run(ctx context.Context, src Source, v Volume, to Sink, done func(bytes int
 		x.report(off)
 	}
 
+	if v.served != nil {
+		x.state = *v.served
+	}
 	if x.state != v.State {
 		return fmt.Errorf("%w: got %v, want %v", ErrMismatch, x.state, v.State)
 	}
@@ -135,9 +144,17 @@ func (x *exporter) read(p []byte, off int64) error {
 	if _, err := io.ReadFull(x.stream, p); err != nil {
 		return fmt.Errorf("content at %d: %w", off, err)
 	}
-	for at := 0; at < len(p); at += leaf.BlockSize {
-		l := leaf.Of(p[at:min(at+leaf.BlockSize, len(p))])
-		x.state = x.state.Replace(x.v.ID, uint64(off+int64(at))/leaf.BlockSize, 0, l)
+	if x.v.served == nil {
+		x.state = x.state.Plus(x.v.shareOf(p, off))
 	}
 	return nil
+}
+
+// shareOf returns the share of the blocks in p, which is at off, in the state hash.
+func (v Volume) shareOf(p []byte, off int64) (state leaf.State) {
+	for block := range slices.Chunk(p, leaf.BlockSize) {
+		state = state.Replace(v.ID, uint64(off/leaf.BlockSize), 0, v.Scheme.Of(off/leaf.BlockSize, block))
+		off += leaf.BlockSize
+	}
+	return state
 }

@@ -59,7 +59,7 @@ func sample(seed uint64) ([]byte, Volume) {
 	b[len(b)-1] = 1
 	v := Volume{ID: ident.VolumeID{UUID: ident.UUID{7}}, Size: int64(len(b))}
 	for off := 0; off < len(b); off += leaf.BlockSize {
-		v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Of(b[off:min(off+leaf.BlockSize, len(b))]))
+		v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Key{}.Of(b[off:min(off+leaf.BlockSize, len(b))]))
 	}
 
 	return b, v
@@ -100,7 +100,7 @@ func TestFileIsSparseAndRight(t *testing.T) {
 func stateOf(v Volume, b []byte) leaf.State {
 	var s leaf.State
 	for off := 0; off < len(b); off += leaf.BlockSize {
-		s = s.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Of(b[off:min(off+leaf.BlockSize, len(b))]))
+		s = s.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Key{}.Of(b[off:min(off+leaf.BlockSize, len(b))]))
 	}
 	return s
 }

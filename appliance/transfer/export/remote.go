@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 // Client reads recovery points through the admin API. *client.Client implements it.
@@ -17,6 +18,7 @@ type Client interface {
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
 	PointRanges(ctx context.Context, group, point, volume string, off int64) (api.PointRanges, error)
 	PointContent(ctx context.Context, group, point, volume string, off, n int64) (io.ReadCloser, error)
+	PointContentWithState(ctx context.Context, group, point, volume string, off, n int64) (io.ReadCloser, error)
 }
 
 // SinkCloser is a Sink that must be closed after the export, whether or not it succeeded.
@@ -83,13 +85,17 @@ func copyPoint(ctx context.Context, d Client, group, point, name string, progres
 		return err
 	}
 
+	if p.Volumes[i].Keyed {
+		v.served = new(leaf.State)
+	}
+
 	report := func(n int64) {
 		progress(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
 	}
 
 	// A name could move to another point during the export.
 	label := p.Point.ExactLabel()
-	err = run(pointSource{d, group, label, name}, v, report)
+	err = run(pointSource{d, group, label, name, v.served}, v, report)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return api.Advise(err, "if the point has lost blocks, --salvage exports the rest")
 	}
@@ -103,6 +109,7 @@ func copyPoint(ctx context.Context, d Client, group, point, name string, progres
 type pointSource struct {
 	d                    Client
 	group, point, volume string
+	served               *leaf.State // as in Volume
 }
 
 var _ Source = pointSource{}
@@ -117,5 +124,13 @@ func (s pointSource) Ranges(ctx context.Context, off int64) ([]Range, int64, err
 }
 
 func (s pointSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
-	return s.d.PointContent(ctx, s.group, s.point, s.volume, off, n)
+	if s.served == nil {
+		return s.d.PointContent(ctx, s.group, s.point, s.volume, off, n)
+	}
+
+	stream, err := s.d.PointContentWithState(ctx, s.group, s.point, s.volume, off, n)
+	if err != nil {
+		return nil, err
+	}
+	return &stateReader{LimitedReader: io.LimitedReader{R: stream, N: n}, stream: stream, sum: s.served}, nil
 }
