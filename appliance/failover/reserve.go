@@ -58,10 +58,22 @@ func contentAt(at *rpc.Point, volumes []*rpc.VolumeState, name string) (serveord
 	if err != nil || i < 0 {
 		return serveorder.Reserved{}, false
 	}
+
 	v := volumes[i]
+	scheme, err := rpc.ToScheme(v.GetScheme())
+	if err != nil {
+		return serveorder.Reserved{}, false
+	}
+
 	var state [16]byte
 	copy(state[:], v.GetStateHash())
-	return serveorder.Reserved{Point: point, Volume: volumeID(v), Size: v.GetSize(), State: leaf.StateOf(state)}, true
+	return serveorder.Reserved{
+		Point:    point,
+		Volume:   volumeID(v),
+		Size:     v.GetSize(),
+		State:    leaf.StateOf(state),
+		Boundary: scheme.Boundary,
+	}, true
 }
 
 // add reserves a disk that the node has finished writing. It leaves out a disk that it cannot

@@ -391,9 +391,10 @@ func (r *restorer) continueOnDisks(
 	reserved := r.home.Record.Get().Reserved
 	opt.Holds = func(p ident.Point, v chain.VolumeState) (replicate.Held, bool) {
 		if content, ok := reserved.Unwritten(disks[v.Name], v); ok {
-			return replicate.Held{Point: content.Point, State: content.State}, true
+			scheme := v.Scheme.Key.Below(content.Boundary)
+			return replicate.Held{Point: content.Point, State: content.State, Scheme: scheme}, true
 		}
-		return replicate.Held{Point: p, State: v.State}, disk.Unwritten(disks[v.Name], p, v)
+		return replicate.Held{Point: p, State: v.State, Scheme: v.Scheme}, disk.Unwritten(disks[v.Name], p, v)
 	}
 
 	done, err := replicate.Continue(ctx, opt, disks)

@@ -130,11 +130,13 @@ func saveDifferences(ctx context.Context, g *group.Group, v *intercept.Volume, b
 	there := chain.VolumeState{Volume: v.ID()}
 	if i := slices.IndexFunc(base.Volumes, func(b chain.VolumeState) bool { return b.Volume == v.ID() }); i >= 0 {
 		there.Size = min(base.Volumes[i].Size, v.Size())
+		there.Scheme = base.Volumes[i].Scheme
 		o.backing = filepath.Base(path) + ".base"
 	}
 
 	local := blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(there.Scheme, v.Leaves), DataFrom: v.DataFrom}
-	err := g.Remote.Source(base.Point, there, nil).Scan(ctx, blocksync.Comparison{Local: local}, func(b *blocksync.Batch) error {
+	comparison := blocksync.Comparison{Local: local, Confirm: v.Inspect}
+	err := g.Remote.Source(base.Point, there, nil).Scan(ctx, comparison, func(b *blocksync.Batch) error {
 		for _, block := range b.Blocks {
 			if off := block * leaf.BlockSize; b.Differs(block) {
 				o.ranges.Add(off, min(leaf.BlockSize, o.size-off))

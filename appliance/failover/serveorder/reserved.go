@@ -16,6 +16,10 @@ type Reserved struct {
 	Size   int64          `json:"size"` // bytes
 	State  leaf.State     `json:"state"`
 	Mark   string         `json:"mark,omitempty"` // the vm.WriteMark of the disk after the node's last write
+
+	// Boundary is that of the leaf scheme of State. The key is left out, because the gateway gets it
+	// with the group's volumes.
+	Boundary int64 `json:"boundary,omitempty"`
 }
 
 // Reservations has the reserved disks of a group, by path.

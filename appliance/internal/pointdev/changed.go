@@ -70,16 +70,21 @@ func (d *Device) explainSince(ctx context.Context, older *Device, off, end int64
 // moved to another group.
 func changedByLeaves(ctx context.Context, a, b *Device, off, end int64, visit func(target.Range) error) error {
 	const step = 64 << 20
+	scheme, err := commonScheme(ctx, a, b)
+	if err != nil {
+		return err
+	}
+
 	next := off
 	return target.Content(off, end-off, step, func(data, n int64) error {
 		for next = max(next, data-data%leaf.BlockSize); next < data+n; next += step {
 			first, count := next/leaf.BlockSize, blockdiff.Blocks(min(step, end-next))
-			was, err := a.leaves(ctx, first, count)
+			was, err := a.leaves(ctx, scheme, first, count)
 			if err != nil {
 				return err
 			}
 
-			is, err := b.leaves(ctx, first, count)
+			is, err := b.leaves(ctx, scheme, first, count)
 			if err != nil {
 				return err
 			}
@@ -95,14 +100,36 @@ func changedByLeaves(ctx context.Context, a, b *Device, off, end int64, visit fu
 	}, a, b)
 }
 
-// leaves returns leaves that the provider has stored for d. Blocks beyond its end are zero.
-func (d *Device) leaves(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+// commonScheme returns a keyed scheme, in which the provider has stored as many of the devices'
+// leaves as possible. It computes the others.
+func commonScheme(ctx context.Context, devices ...*Device) (leaf.Scheme, error) {
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	defer cancel()
+
+	for _, d := range devices {
+		reply, err := d.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: d.Point})
+		if err != nil {
+			return leaf.Scheme{}, apierr.FromCluster(err)
+		}
+
+		for _, v := range reply.GetVolumes() {
+			if scheme, err := rpc.ToScheme(v.GetScheme()); err != nil || !scheme.Key.IsZero() {
+				return scheme.Key.Scheme(), err
+			}
+		}
+	}
+
+	return leaf.NewKey().Scheme(), nil
+}
+
+// leaves returns the provider's leaves of d. Blocks beyond its end are zero.
+func (d *Device) leaves(ctx context.Context, scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	view, err := d.view(ctx)
 	if err != nil {
 		return nil, err
 	}
-	leaves, err := view.Leaves()(ctx, first, count)
+	leaves, err := view.In(scheme).Leaves()(ctx, first, count)
 	return leaves, apierr.FromCluster(err)
 }

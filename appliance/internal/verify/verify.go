@@ -24,6 +24,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
@@ -292,6 +293,7 @@ func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, re
 			}
 		}
 
+		g.refreshLeaves(ctx, v, point)
 		next, err := g.differing(ctx, v, point, suspects, &out, report)
 		if err != nil {
 			return out, err
@@ -357,7 +359,8 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, suspects []leaf.Run,
 	res *api.VerifyVolume, report func(api.Progress)) (out []leaf.Run, _ error) {
 	c := blocksync.Comparison{Mode: blocksync.Computed, Local: blocksync.Local{Size: v.Size(), DataFrom: occupiedFrom(v)}}
-	own, progress := g.ownLeaves(v, c.Size, res), api.Progress{
+	there := chain.VolumeState{Volume: v.ID(), Size: c.Size, Scheme: g.schemeOf(v)}
+	own, progress := g.ownLeaves(v, there, res), api.Progress{
 		What:  "comparing " + v.Name(),
 		Total: c.Size,
 		Unit:  "bytes",
@@ -379,7 +382,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		return leaves, ownErr
 	}
 
-	err := blocksync.SourceAt(g.conn, point, chain.VolumeState{Volume: v.ID(), Size: c.Size}, nil).Scan(ctx, c, func(b *blocksync.Batch) error {
+	err := blocksync.SourceAt(g.conn, point, there, nil).Scan(ctx, c, func(b *blocksync.Batch) error {
 		if b.Damage != nil {
 			noteDamage(res, "provider", apierr.FromCluster(b.Damage))
 		}
@@ -420,13 +423,37 @@ func occupiedFrom(v *intercept.Volume) func(off, end int64) int64 {
 	}
 }
 
-// ownLeaves returns the gateway's side of a comparison. Without a local copy, that is the stored
-// leaves, which rounds compare with the machine.
-func (g *verification) ownLeaves(v *intercept.Volume, size int64, res *api.VerifyVolume) blockdiff.Source {
+// schemeOf returns the scheme in which v is compared. If both sides hash their content, it is keyed
+// even before the volume is converted.
+func (g *verification) schemeOf(v *intercept.Volume) leaf.Scheme {
 	if g.path.LocalCopy() != intercept.FullCopy {
-		return blockdiff.Stored(v.Scheme(), v.Leaves)
+		return v.Scheme()
 	}
-	return blockdiff.Hashed(v.Scheme(), func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, size, make([]byte, blockdiff.RunBytesMax))
+	return g.path.LeafKey().Scheme()
+}
+
+// ownLeaves returns the gateway's side of a comparison with there. Without a local copy, that is
+// the stored leaves, which rounds compare with the machine.
+func (g *verification) ownLeaves(v *intercept.Volume, there chain.VolumeState, res *api.VerifyVolume) blockdiff.Source {
+	if g.path.LocalCopy() != intercept.FullCopy {
+		return blockdiff.Stored(there.Scheme, v.Leaves)
+	}
+
+	read := func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }
+	return blockdiff.Hashed(there.Scheme, read, there.Size, make([]byte, blockdiff.RunBytesMax))
+}
+
+// refreshLeaves fetches the leaves that a group without a local copy has lost, or that a piece of
+// the conversion has made stale. If that fails, the comparison lists their blocks.
+func (g *verification) refreshLeaves(ctx context.Context, v *intercept.Volume, point ident.Point) {
+	if g.path.LocalCopy() == intercept.FullCopy || !v.LeavesLost() {
+		return
+	}
+
+	there := replicate.NewPointView(ctx, g.calls, point, v.ID(), v.Size())
+	_ = v.RestoreLeaves(point, func(scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error) {
+		return there.In(scheme).Leaves()(ctx, first, count)
+	})
 }
 
 // noteDamage records in res that one side cannot read some of its content.

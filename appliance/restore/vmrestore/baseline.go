@@ -102,13 +102,13 @@ func (b *Baseline) gap(d *disk) string {
 }
 
 // contradicts reports whether the full comparison of an image has found other content than that of
-// b, which may be nil.
+// b, which may be nil. State hashes of different schemes cannot show that.
 func (b *Baseline) contradicts(d *disk) bool {
 	if b == nil || !b.covers(d) {
 		return false
 	}
 	source, err := blocksync.NewSource(b.Conn, b.ID, b.volumeOf(d.Name), nil)
-	return err == nil && source.State() != d.difference.Found
+	return err == nil && source.Scheme() == d.source.Scheme() && source.State() != d.difference.Found
 }
 
 // proves reports whether b, which may be nil, limits the comparison of a disk. The UEFI variables

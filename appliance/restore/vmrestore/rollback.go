@@ -108,7 +108,7 @@ func (m *revertedImage) verify(ctx context.Context, t Target, key cipher.AEAD) e
 	add := func(off int64, data []byte, saved bool) {
 		for block := range slices.Chunk(data[:max(0, min(int64(len(data)), end-off))], leaf.BlockSize) {
 			if index := uint64(off / leaf.BlockSize); m.blocks.Contains(index) == saved {
-				state = state.Replace(ident.VolumeID{UUID: m.Volume}, index, 0, leaf.Of(block))
+				state = state.Replace(ident.VolumeID{UUID: m.Volume}, index, 0, m.Scheme.Of(int64(index), block))
 			}
 			off += leaf.BlockSize
 		}

@@ -66,8 +66,9 @@ type Result struct {
 
 // ImageState identifies the content of an image.
 type ImageState struct {
-	Stamp string     `json:"stamp"`
-	State leaf.State `json:"state"`
+	Stamp  string      `json:"stamp"`
+	State  leaf.State  `json:"state"`
+	Scheme leaf.Scheme `json:"scheme,omitzero"` // of State
 }
 
 // progressFunc receives progress. It may be nil.
@@ -281,7 +282,8 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 		return j.compareWhole(ctx, d, opt)
 	}
 
-	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
+	held := opt.Since.Images[d.Name]
+	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), held.State, held.Scheme)
 	if errors.Is(err, rpc.ErrUnknown) || errors.Is(err, rpc.ErrBadRequest) { // that point is deleted, or is not older
 		return d.compareAll(ctx, image, opt.Progress)
 	}
@@ -451,7 +453,8 @@ func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result,
 			w.local = d.localAtEnd()
 		}
 
-		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
+		r.Images[d.Name] = ImageState{Stamp: stamp, State: d.source.State(), Scheme: d.source.Scheme()}
+		r.Lost = d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
 		r.unshared[d.storage.Source] = !d.mayBeShared()
 

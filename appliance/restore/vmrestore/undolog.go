@@ -54,7 +54,8 @@ type savedImage struct {
 	Volume ident.UUID  `json:"volume"`
 	Hashed int64       `json:"hashed"` // State is the hash of this many bytes, taken as the content of Volume
 	State  leaf.State  `json:"state"`
-	Logs   []*blockLog `json:"logs,omitempty"` // a new one begins when the operator names another directory
+	Scheme leaf.Scheme `json:"scheme,omitzero"` // of State
+	Logs   []*blockLog `json:"logs,omitempty"`  // a new one begins when the operator names another directory
 
 	blocks *roaring64.Bitmap // those in Logs; nil until they were read
 }
@@ -87,6 +88,7 @@ func (c *Checkpoint) add(d *disk, size int64, state leaf.State) {
 		Volume: ident.UUID(d.Volume.GetVolume()),
 		Hashed: d.Volume.GetSize(),
 		State:  state,
+		Scheme: d.source.Scheme(),
 	}
 }
 
