@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -27,6 +28,8 @@ type rig struct {
 	*Set
 	t   *testing.T
 	now time.Time
+
+	scheme leaf.Scheme // of the queries
 }
 
 func newRig(t *testing.T) *rig {
@@ -89,9 +92,10 @@ func volume(n byte) ident.VolumeID { return ident.VolumeID{UUID: ident.UUID{n}} 
 // if one is wrong.
 func (r *rig) copied(v byte, content []byte, off int64) (n int) {
 	r.t.Helper()
-	q := blockref.SeedQuery{Gateway: "gw", Volume: volume(v)}
-	for block := range slices.Chunk(content, blockSize) {
-		q.Blocks, q.Leaves = append(q.Blocks, uint64(off/blockSize)+uint64(len(q.Blocks))), append(q.Leaves, leaf.Key{}.Of(block))
+	q := blockref.SeedQuery{Gateway: "gw", Volume: volume(v), Scheme: r.scheme}
+	q.Leaves = r.scheme.Append(nil, off/blockSize, content)
+	for i := range q.Leaves {
+		q.Blocks = append(q.Blocks, uint64(off/blockSize)+uint64(i))
 	}
 
 	id, hits := r.Find(r.t.Context(), q)
@@ -311,4 +315,27 @@ func TestHangingDiskBlocksNobody(t *testing.T) {
 			t.Errorf("the disk is back, but: %v", err)
 		}
 	})
+}
+
+// A keyed query finds the blocks of the closest seed, but not a block whose unkeyed leaf collides.
+func TestKeyedQuery(t *testing.T) {
+	r, key := newRig(t), leaf.NewKey()
+	inSeed, inVolume := leaftest.Colliding(t)
+	template, own, hole := random(1, 100), random(2, 300), make([]byte, 5*blockSize)
+	r.add(r.file(slices.Concat(inSeed, template, hole, random(3, 300)), 0))
+	closest := r.add(r.file(slices.Concat(inSeed, template, hole, own), 0))
+
+	for _, r.scheme = range []leaf.Scheme{key.Scheme(), key.Below(50)} {
+		if n := r.copied(1, slices.Concat(inVolume, template, hole, own, random(4, 10)), 0); n != 400 {
+			t.Errorf("with %v, %d blocks came from a seed", r.scheme, n)
+		}
+	}
+	if n := r.copied(2, random(5, 400), 0); n != 0 {
+		t.Errorf("%d blocks of another volume came from a seed", n)
+	}
+
+	r.must(r.Sweep([]Volume{{ID: volume(1)}}))
+	if left := r.List(); len(left) != 1 || left[0].ID == closest.ID {
+		t.Errorf("after the first copy, the seeds are %+v", left)
+	}
 }

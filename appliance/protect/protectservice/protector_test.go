@@ -14,7 +14,7 @@ import (
 // direct is the protect.Target of one machine.
 type direct struct {
 	m   *machine
-	old bool // the checks do not reach the protector, as if it were of release 0.3.0
+	old bool // the checks and the key do not reach the protector, as if it were of release 0.3.0
 }
 
 func (d direct) Report(ctx context.Context, _ string, in api.ProtectorReport) (api.ProtectorOrders, error) {
@@ -25,6 +25,7 @@ func (d direct) BeginRound(ctx context.Context, _ string, in api.RoundBegin) (ap
 	out, err := d.m.begin(ctx, new(fakeSystem), in)
 	if d.old {
 		out.Checks = nil
+		out.HashKey = nil
 	}
 	return out, err
 }
@@ -135,10 +136,12 @@ func (s *blindSource) Release(context.Context) error {
 }
 
 // run starts the protector of s, and returns after its first round.
-func (r *rig) run(s *blindSource, old bool) (stop func()) {
+func (r *rig) run(s *blindSource, old bool) (stop func()) { return r.runAt(direct{r.machine, old}, s) }
+
+func (r *rig) runAt(target protect.Target, s *blindSource) (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
-	opt := protect.Options{Machine: "web", Source: s, Target: direct{r.machine, old}}
+	opt := protect.Options{Machine: "web", Source: s, Target: target}
 	running.Go(func() { _ = protect.Run(ctx, opt) })
 	stop = func() {
 		cancel()

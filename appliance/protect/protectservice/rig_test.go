@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/replicate"
@@ -142,6 +143,8 @@ type rig struct {
 	fake *fakeSystem
 	fs   *vfstest.Mem
 	dir  string
+
+	schemes map[ident.VolumeID]leaf.Scheme // of the next commits
 }
 
 // newRig returns a rig whose group is not protected yet.
@@ -278,7 +281,7 @@ func (r *rig) commit() uint64 {
 			return uint64(r.path.Ledger().Committed.End)
 		}
 		p := ident.Point{Group: r.path.ID(), Timeline: r.path.Timeline(), End: e.End()}
-		err = errors.Join(r.path.MarkSent(e, p), r.path.Committed(e, p, nil, nil))
+		err = errors.Join(r.path.MarkSent(e, p), r.path.Committed(e, p, nil, r.schemes))
 		e.Release()
 		r.must(err)
 	}

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -31,6 +33,46 @@ func TestSavedDataIsEncrypted(t *testing.T) {
 //weir:extra
 func TestPreflight(t *testing.T) {
 	runCases(t, map[string]func(*rig){"start": missingResources, "saving": noSpaceToSave})
+}
+
+//weir:extra
+func TestCollidingBlocks(t *testing.T) {
+	runCases(t, map[string]func(*rig){"failback": followConversion})
+}
+
+// followConversion writes points that differ only in colliding blocks, while their volume is
+// converted. It then returns to an unconverted point, and undoes everything.
+func followConversion(r *rig) {
+	a, b := leaftest.Colliding(r.t)
+	versions := []disks{content(1), content(1)}
+	for i, blocks := range [][][]byte{{a, b}, {b, a}} {
+		copy(versions[i]["hda"], blocks[0])
+		copy(versions[i]["hda"][diskBytes/2:], blocks[1])
+	}
+
+	key, load := leaf.NewKey(), r.undoLogs()
+	r.restore(versions[1])
+
+	var result Result
+	for i, scheme := range []leaf.Scheme{{}, {}, key.Below(10), key.Scheme(), {}} {
+		r.provider.Scheme = scheme
+		result = r.syncSaving(versions[i%2], load(), result)
+		r.wantImage(r.Images[0], versions[i%2]["hda"])
+		if i > 0 && result.Compared > diskBytes/2 {
+			r.t.Errorf("for point %d, %d bytes were compared", i, result.Compared)
+		}
+	}
+
+	u := load()
+	r.must(u.Rollback(r.t.Context(), r.target, u.Original))
+	r.wantImage(r.Images[0], versions[1]["hda"])
+
+	// The next failback begins at a keyed point, so its checkpoint needs the key.
+	r.provider.Scheme = key.Scheme()
+	r.syncSaving(versions[0], load(), Result{})
+	u = load()
+	r.must(u.Rollback(r.t.Context(), r.target, u.Original))
+	r.wantImage(r.Images[0], versions[1]["hda"])
 }
 
 // undoLogs returns a function that loads the committed undo log, as a gateway does after a crash.
