@@ -197,12 +197,12 @@ func (fakeReader) Extents(_ ident.VolumeID, off, n int64) ([]target.Extent, erro
 	return []target.Extent{{Off: off, Len: n, Kind: target.Data}}, nil
 }
 
-func (fakeReader) Leaves(_ ident.VolumeID, _ uint64, count int) ([]leaf.Leaf, error) {
+func (fakeReader) Leaves(_ context.Context, _ ident.VolumeID, _ leaf.Scheme, _ uint64, count int) ([]leaf.Leaf, error) {
 	return make([]leaf.Leaf, count), nil
 }
 
-func (r fakeReader) ReadableLeaves(_ context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	return r.Leaves(v, first, count)
+func (r fakeReader) ReadableLeaves(ctx context.Context, v ident.VolumeID, s leaf.Scheme, first uint64, count int) ([]leaf.Leaf, error) {
+	return r.Leaves(ctx, v, s, first, count)
 }
 
 func (fakeReader) Explain(context.Context, ident.VolumeID, int64, int64, int) (replica.Explanation, error) {

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
@@ -9,6 +10,7 @@ type Contents struct {
 	Points     []*Point
 	Objects    map[uint32]storepack.Nonce // the objects with live blocks; the nonce is zero if it is unknown
 	LastObject uint32                     // the highest number of any object in the index, without storepack.Shared
+	LeafKeys   leaf.Keys                  // also those of points that are gone
 }
 
 // Contents reads the whole index, so it fails if any part is damaged.
@@ -25,6 +27,10 @@ func (d *DB) Contents() (*Contents, error) {
 		return err
 	})
 	if err != nil {
+		return nil, err
+	}
+
+	if c.LeafKeys, err = d.LeafKeys(); err != nil {
 		return nil, err
 	}
 

@@ -22,8 +22,9 @@ const (
 	versionLinked     = 3 // linked packs
 	versionReferences = 4 // entries that point to frames which do not name them
 	versionDeltas     = 5 // blocks that are stored as deltas
+	versionKeyed      = 6 // keyed leaves
 
-	FormatVersion = versionDeltas // the newest version that this build reads
+	FormatVersion = versionKeyed // the newest version that this build reads
 )
 
 // ErrNoPoint means that a point is not in the index.

@@ -32,6 +32,7 @@ const (
 	keyRestored   = 'r' // damaged pack whose notes were written again
 	keyDigests    = 'g' // volume, slot, ^number: the SlotDigests of an entry
 	keyDigested   = 'u' // volume: the point up to which its entries have digests
+	keyLeafKey    = 'k' // fingerprint: a leaf key
 )
 
 const (

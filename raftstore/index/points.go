@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -90,6 +91,28 @@ func (t *Points) Before(g ident.GroupID, number uint64) (*Point, error) {
 			return nil, fmt.Errorf("%w: group %s has none before number %d", ErrNoPoint, g, number)
 		}
 		if p, err := t.Point(g, below); !errors.Is(err, ErrNoPoint) {
+			return p, err
+		}
+	}
+}
+
+// Seeing returns the oldest point that can see the entries which a volume has got at the point with
+// the given number, or ErrNoPoint. The result may be a point that is being forgotten.
+func (t *Points) Seeing(g ident.GroupID, volume uint32, number uint64) (*Point, error) {
+	for number--; ; {
+		var err error
+		if number, err = t.above(g, number); err != nil {
+			return nil, err
+		}
+		if number == 0 {
+			return nil, fmt.Errorf("%w: group %s has no later one with volume number %d", ErrNoPoint, g, volume)
+		}
+
+		p, err := t.anyPoint(g, number)
+		if errors.Is(err, ErrNoPoint) {
+			continue
+		}
+		if err != nil || slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.Number == volume }) {
 			return p, err
 		}
 	}

@@ -57,6 +57,7 @@ func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Ma
 		records:        map[ident.GroupID]map[uint64]*Point{},
 		blocks:         map[uint32]int64{},
 		newestInBucket: map[ident.GroupID]uint64{},
+		leafKeys:       map[leaf.Key]bool{},
 		batch:          d.db.NewBatch(),
 	}
 
@@ -96,6 +97,7 @@ type rebuild struct {
 	newestInBucket map[ident.GroupID]uint64            // newest point in each group's past; local packs are ignored up to that point
 	floors         map[uint32]uint64                   // by volume number, the lowest number that its entries may get; see replaceRecords
 	wanted         map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
+	leafKeys       map[leaf.Key]bool // those that the index has
 }
 
 // keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point

@@ -128,7 +128,7 @@ func (p *packScan) record(payload []byte) error {
 		r.highest = max(r.highest, v.Number)
 	}
 
-	return nil
+	return r.addLeafKey(point)
 }
 
 func (p *packScan) frame(ref storepack.Ref, typ uint8, payload []byte) error {

@@ -51,7 +51,7 @@ func (r *rebuild) past(p *Manifest) error {
 			return fmt.Errorf("%w: the manifest of group %s has a point of group %s", ErrDamaged, p.Group, rec.Group)
 		}
 		points = append(points, rec)
-		return nil
+		return r.addLeafKey(rec)
 	})
 	if err == nil && in.references {
 		err = r.d.AllowReferences()

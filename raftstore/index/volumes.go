@@ -117,7 +117,8 @@ func (d *DB) AllowReferences() error { return d.Volumes.raiseFormat(versionRefer
 // AllowDeltas raises the version of the format, durably, so that blocks may be stored as deltas.
 func (d *DB) AllowDeltas() error { return d.Volumes.raiseFormat(versionDeltas) }
 
-// HasReferences reports whether AllowReferences or AllowDeltas was ever called.
+// HasReferences reports whether the format allows entries to share blocks, as it does after
+// AllowReferences, AllowDeltas or AddLeafKey.
 func (d *DB) HasReferences() bool { return d.Volumes.hasFormat(versionReferences) }
 
 func (t *Volumes) hasFormat(version uint32) bool {

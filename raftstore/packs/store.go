@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -36,12 +37,18 @@ type Options struct {
 	Keys         *keys.Ring   // encrypts and decrypts packs; nil disables encryption
 	Logger       *slog.Logger // default: discard
 
+	// LeafKey returns the cluster's leaf key, or the zero Key. It may be nil.
+	LeafKey func() leaf.Key
+
 	segmentBytes int64 // segment size of the landing log; tests make it small
 }
 
 // Store is a directory of packs. Safe for concurrent use. Only one Store may be open on a
 // directory.
 type Store struct {
+	// LeafKeys verifies bulk packs. The replica shares it, and adds the keys of its points.
+	LeafKeys storepack.LeafKeys
+
 	dir     string
 	opt     Options
 	landing *landing
@@ -96,6 +103,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	}
 
 	s := &Store{dir: dir, opt: opt, have: map[pack.ID]entry{}, busy: map[pack.ID]chan struct{}{}}
+	s.LeafKeys.Cluster = opt.LeafKey
 	s.landing = newLanding(opt.FS, s.path("landing"), opt.Logger)
 	s.landing.encrypts = opt.Keys != nil
 
@@ -228,7 +236,7 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 
 	err := s.room(int64(len(b)))
 	if err == nil && pack.IsBulk(b) {
-		err = storepack.VerifyBulk(b)
+		err = storepack.VerifyBulk(b, &s.LeafKeys)
 	}
 	if err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)

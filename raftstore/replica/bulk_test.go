@@ -342,6 +342,7 @@ func TestBulkPackThatDoesNotFit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			src, v := bulkSource(t, 6)
 			n := newNode(t, vfs.NewMem(), src, nil)
+			n.opt.Packs.LeafKeys.Add(testKey) // the changed commit may lack it
 			v.write(0, src.random(bulkBytes))
 			c := src.seal().entry.Commit
 			c.Packs = slices.DeleteFunc(c.Packs, func(r pack.Ref) bool { return !pack.IsBulk(src.packs.get(r.ID)) })

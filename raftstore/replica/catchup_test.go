@@ -255,7 +255,7 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 func TestCopyOfAnyHistory(t *testing.T) {
 	for seed := range uint64(24) {
 		testenv.Progress(t, "history %d", seed)
-		src := newSource(t, 100+seed)
+		src := newConvertingSource(t, 100+seed)
 		src.addVolume(2<<20 + 512)
 
 		var kept []*sourcePoint

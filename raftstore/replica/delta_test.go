@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/tests/testenv"
@@ -150,7 +149,7 @@ func TestDamagedBlockIsNoBase(t *testing.T) {
 
 // A later block with the leaf of a base does not take its place in a rebuild.
 func TestForgedLeafIsNoBase(t *testing.T) {
-	a, b := leaftest.Colliding(t)
+	a, b := forgedBlocks(t)
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, unthrottled)
 	copy(a[1024:], src.random(len(a))) // a common end keeps the leaves equal

@@ -16,16 +16,14 @@ import (
 
 // changedBlocks reports for each block of now whether it differs from before.
 func changedBlocks(before, now []byte) []bool {
-	block := func(b []byte, at int) leaf.Leaf {
-		if at >= len(b) {
-			return 0
-		}
-		return leaf.Of(b[at:min(at+leaf.BlockSize, len(b))])
-	}
+	var old, current [leaf.BlockSize]byte
 	out := make([]bool, store.BlockCount(int64(len(now))))
 	for i := range out {
-		out[i] = block(before, i*leaf.BlockSize) != block(now, i*leaf.BlockSize)
+		_ = memoryView(before).ReadAt(old[:], int64(i)*leaf.BlockSize)
+		_ = memoryView(now).ReadAt(current[:], int64(i)*leaf.BlockSize)
+		out[i] = old != current
 	}
+
 	return out
 }
 
@@ -94,7 +92,8 @@ func TestExplain(t *testing.T) {
 	for _, seed := range []uint64{11, 12, 13, 14} {
 		t.Run("", func(t *testing.T) {
 			t.Log("seed", seed)
-			src := newSource(t, seed)
+			src := newConvertingSource(t, seed)
+			src.collide = true
 			src.addVolume(600<<10 + 512)
 
 			n := newNode(t, vfs.NewMem(), src, nil)

@@ -41,12 +41,12 @@ func (p *peer) ReadPoint(_ context.Context, q ident.Point, v ident.VolumeID, off
 	return b, r.ReadAt(v, b, off)
 }
 
-func (p *peer) Leaves(_ context.Context, q ident.Point, v ident.VolumeID, first uint64, n int) ([]leaf.Leaf, error) {
+func (p *peer) Leaves(ctx context.Context, q ident.Point, v ident.VolumeID, s leaf.Scheme, first uint64, n int) ([]leaf.Leaf, error) {
 	r, err := p.point(q)
 	if err != nil {
 		return nil, err
 	}
-	return r.Leaves(v, first, n)
+	return r.Leaves(ctx, v, s, first, n)
 }
 
 func (p *peer) Extents(_ context.Context, q ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
@@ -176,6 +176,7 @@ func TestMismatch(t *testing.T) {
 			o.builderBytes, o.Workers = builderBytes, 1
 			o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 				emit := to.Emit
+				to.Leaf = nil // the node hashes the wrong bytes itself
 				to.Emit = func(c codec.Chunk) error {
 					if lie && len(c.Data) > 0 {
 						c.Data[0] ^= 1
@@ -298,7 +299,7 @@ func TestRefusals(t *testing.T) {
 		"beyond the end":  {q.ReadAt(id, b, 1<<20-50), target.ErrOutOfRange},
 		"negative":        {q.ReadAt(id, b, -1), target.ErrOutOfRange},
 		"another volume":  {q.ReadAt(ident.VolumeID{UUID: ident.NewUUID()}, b, 0), ErrNoVolume},
-		"too many leaves": {second(q.Leaves(id, 200, 57)), target.ErrOutOfRange},
+		"too many leaves": {second(q.Leaves(t.Context(), id, leaf.Scheme{}, 200, 57)), target.ErrOutOfRange},
 		"extents":         {second(q.Extents(id, 0, 1<<20+1)), target.ErrOutOfRange},
 		"no disk":         {second(n.VerifyDisk(context.Background(), ident.NewUUID())), ErrNoDisk},
 	} {

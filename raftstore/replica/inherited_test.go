@@ -78,7 +78,7 @@ func (n *node) storeSlots(g ident.GroupID, slots uint64) {
 
 	blocks, volume := make([]storepack.Block, index.SlotBlocks), point.Volumes[0].Number
 	for i := range blocks {
-		blocks[i] = storepack.Block{Index: uint8(i), Leaf: leaf.Of([]byte{1}), Data: []byte{1}}
+		blocks[i] = storepack.Block{Index: uint8(i), Leaf: leaf.Key{}.Of([]byte{1}), Data: []byte{1}}
 	}
 
 	for first := uint64(1); first <= slots; first += slotsPerPack {

@@ -9,7 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -52,7 +51,7 @@ func TestUpdateKeepsTheLastCopy(t *testing.T) {
 func TestLockedPointIgnoresEqualLeaf(t *testing.T) {
 	c := newStandbyCase(t)
 	c.locked.Store(true)
-	original, later := leaftest.Colliding(t)
+	original, later := forgedBlocks(t)
 	c.v.write(0, original)
 	p := c.ingest(true)
 	c.close() // the next points get new packs

@@ -25,9 +25,9 @@ func (p *countedPeer) ReadPoint(ctx context.Context, q ident.Point, v ident.Volu
 	return p.peer.ReadPoint(ctx, q, v, off, n)
 }
 
-func (p *countedPeer) Leaves(ctx context.Context, q ident.Point, v ident.VolumeID, first uint64, n int) ([]leaf.Leaf, error) {
+func (p *countedPeer) Leaves(ctx context.Context, q ident.Point, v ident.VolumeID, s leaf.Scheme, first uint64, n int) ([]leaf.Leaf, error) {
 	p.leaves.Add(int64(n) * 8)
-	return p.peer.Leaves(ctx, q, v, first, n)
+	return p.peer.Leaves(ctx, q, v, s, first, n)
 }
 
 // joinable returns a node whose points, except the last, are in the bucket. Their wire packs are

@@ -11,7 +11,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 )
@@ -42,7 +41,7 @@ func TestLockedGroupIsRepairedByDigest(t *testing.T) {
 					n.rawDisk(src, filepath.Join(t.TempDir(), "disk"), disk.Refuse)
 				}
 
-				original, forgery := leaftest.Colliding(t)
+				original, forgery := forgedBlocks(t)
 				write(2*leaf.BlockSize, src.random(512))
 				p := write(leaf.BlockSize, original)
 				n.seal()
@@ -76,7 +75,7 @@ func TestLockedGroupIsRepairedByDigest(t *testing.T) {
 func TestSharingWithALock(t *testing.T) {
 	other := newSource(t, 1)
 	src, n := other.sibling(), newNode(t, vfs.NewMem(), other, locked)
-	original, forgery := leaftest.Colliding(t)
+	original, forgery := forgedBlocks(t)
 	common := src.random(copyBytes)
 	n.addCopy(other, slices.Concat(forgery, common), 0)
 	p := n.addCopy(src, slices.Concat(original, common), 0)
@@ -113,7 +112,7 @@ func TestSharingWithALock(t *testing.T) {
 func TestLockedPointIgnoresForgedObject(t *testing.T) {
 	p, src := newPool(t), newSource(t, 1)
 	uploader, keeper := p.node(src, 0, locked), p.node(src, 1, locked)
-	original, forgery := leaftest.Colliding(t)
+	original, forgery := forgedBlocks(t)
 	v := src.addVolume(leaf.BlockSize)
 	for _, block := range [][]byte{original, src.random(leaf.BlockSize), forgery} {
 		v.write(0, block)

@@ -110,7 +110,7 @@ func TestPastOfNode(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			p := newPool(t)
-			src := newSource(t, 900+seed)
+			src := newConvertingSource(t, 900+seed)
 			src.addVolume(600<<10 + 512)
 
 			n := p.node(src, 0, func(o *Options) {

@@ -39,6 +39,10 @@ type source struct {
 	points   []*sourcePoint
 	packs    *wirePacks
 	large    bool // all writes are tagged as LargeData
+
+	initial leaf.Scheme // of new volumes
+	pieces  *rand.Rand  // if not nil, step converts the volumes in random pieces
+	collide bool        // step also writes blocks whose unkeyed leaves are equal
 }
 
 type sourceVolume struct {
@@ -48,6 +52,8 @@ type sourceVolume struct {
 	created bool
 	partial bool // its first copy is not complete
 	changed []codec.Extent
+	scheme  leaf.Scheme // of the next point
+	sealed  leaf.Scheme // of the last point
 }
 
 // sourcePoint is the expected content of a point.
@@ -68,6 +74,10 @@ func (m memoryView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
+// testKey is the leaf key of all sources.
+var testKey, _ = leaf.KeyOf([]byte("a leaf key of thirty-two bytes.."))
+
+// newSource returns a source whose volumes have keyed leaves.
 func newSource(tb testing.TB, seed uint64) *source {
 	return &source{
 		tb:       tb,
@@ -77,11 +87,12 @@ func newSource(tb testing.TB, seed uint64) *source {
 		encoder:  codec.NewEncoder(codec.Options{IndexBytes: -1}),
 		states:   map[ident.VolumeID]leaf.State{},
 		packs:    newWirePacks(),
+		initial:  testKey.Scheme(),
 	}
 }
 
 func (s *source) addVolume(size int64) *sourceVolume {
-	v := &sourceVolume{id: ident.VolumeID{UUID: ident.NewUUID()}, content: make([]byte, size), created: true}
+	v := &sourceVolume{id: ident.VolumeID{UUID: ident.NewUUID()}, content: make([]byte, size), created: true, scheme: s.initial}
 	s.volumes = append(s.volumes, v)
 	return v
 }
@@ -182,6 +193,10 @@ func (s *source) seal() *sourcePoint {
 			v.changed[k].Tag = classify.MakeTag(classify.LargeData, classify.Unknown, true)
 		}
 
+		if v.scheme != v.sealed {
+			s.states[v.id] = stateOf(v.id, v.scheme, v.old)
+			v.sealed = v.scheme
+		}
 		changes[i] = codec.VolumeChange{
 			Volume:  v.id,
 			Size:    int64(len(v.content)),
@@ -189,6 +204,7 @@ func (s *source) seal() *sourcePoint {
 			Old:     memoryView(v.old),
 			New:     memoryView(v.content),
 			State:   s.states[v.id],
+			Scheme:  v.scheme,
 		}
 	}
 
@@ -218,7 +234,7 @@ func (s *source) seal() *sourcePoint {
 	p := &sourcePoint{content: map[ident.VolumeID][]byte{}}
 	for i, v := range s.volumes {
 		state := sum.Volumes[i].State
-		if want := stateOf(v.id, v.content); state != want {
+		if want := stateOf(v.id, v.scheme, v.content); state != want {
 			s.tb.Fatalf("encoder says state %v of volume %s at point %d, its content has %v", state, v.id, s.number, want)
 		}
 
@@ -229,6 +245,7 @@ func (s *source) seal() *sourcePoint {
 			Partial:   v.partial,
 			BlockSize: 512,
 			State:     state,
+			Scheme:    v.scheme,
 		})
 
 		s.states[v.id] = state
@@ -249,15 +266,20 @@ func (s *source) back(p *sourcePoint) {
 	s.volumes = nil
 	s.states = map[ident.VolumeID]leaf.State{}
 	for _, v := range p.entry.Commit.Volumes {
-		s.volumes = append(s.volumes, &sourceVolume{id: v.Volume, content: bytes.Clone(p.content[v.Volume])})
+		s.volumes = append(s.volumes, &sourceVolume{
+			id:      v.Volume,
+			content: bytes.Clone(p.content[v.Volume]),
+			scheme:  v.Scheme,
+			sealed:  v.Scheme,
+		})
 		s.states[v.Volume] = v.State
 	}
 }
 
-func stateOf(v ident.VolumeID, content []byte) leaf.State {
+func stateOf(v ident.VolumeID, scheme leaf.Scheme, content []byte) leaf.State {
 	var s leaf.State
-	for i := 0; i < len(content); i += leaf.BlockSize {
-		s = s.Replace(v, uint64(i/leaf.BlockSize), 0, leaf.Of(content[i:min(i+leaf.BlockSize, len(content))]))
+	for i, l := range scheme.Append(nil, 0, content) {
+		s = s.Replace(v, uint64(i), 0, l)
 	}
 	return s
 }
@@ -376,7 +398,7 @@ func (n *node) check(p *sourcePoint) {
 		if !bytes.Equal(got, want) {
 			n.tb.Fatalf("point %d, volume %s differs from byte %d on", p.entry.Number, id, differs(got, want))
 		}
-		n.checkLeaves(q, id, want)
+		n.checkLeaves(q, id, p.entry.Commit.Schemes()[id], want)
 		n.checkExtents(q, id, want)
 	}
 }
@@ -390,15 +412,16 @@ func differs(a, b []byte) int {
 	return -1
 }
 
-func (n *node) checkLeaves(q *Point, id ident.VolumeID, want []byte) {
+func (n *node) checkLeaves(q *Point, id ident.VolumeID, scheme leaf.Scheme, content []byte) {
 	n.tb.Helper()
-	leaves, err := q.Leaves(id, 0, (len(want)+leaf.BlockSize-1)/leaf.BlockSize)
+	want := scheme.Append(nil, 0, content)
+	leaves, err := q.Leaves(context.Background(), id, scheme, 0, len(want))
 	if err != nil {
 		n.tb.Fatal(err)
 	}
 	for i, l := range leaves {
-		if w := leaf.Of(want[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, len(want))]); l != w {
-			n.tb.Fatalf("leaf %d is %x, want %x", i, l, w)
+		if l != want[i] {
+			n.tb.Fatalf("leaf %d is %x, want %x for %v", i, l, want[i], scheme)
 		}
 	}
 }
@@ -440,5 +463,5 @@ func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *store.View {
 	if err != nil {
 		n.tb.Fatal(err)
 	}
-	return n.store.View(rec.Find(v), rec.Number)
+	return n.store.View(&store.Point{Point: rec, Decoded: p.entry.Commit}, v)
 }

@@ -97,7 +97,7 @@ func (o *Options) fill() {
 }
 
 func (o *Options) forStore() store.Options {
-	return store.Options{
+	opt := store.Options{
 		Dir:             o.Dir,
 		FS:              o.FS,
 		Keys:            o.Keys,
@@ -113,6 +113,11 @@ func (o *Options) forStore() store.Options {
 		IndexCacheBytes: o.indexCacheBytes,
 		MemTableBytes:   o.memTableBytes,
 	}
+	if o.Packs != nil {
+		opt.LeafKeys = &o.Packs.LeafKeys
+	}
+
+	return opt
 }
 
 func (o *Options) forGC() gc.Options {

@@ -37,13 +37,14 @@ func (n *node) awaitIdle() {
 }
 
 // TestRandomEpochs ingests random epochs with a point builder so small that most points are
-// written in parts. It forgets random points, branches from earlier ones, reopens, and compares
-// every retained point with the source.
+// written in parts. It forgets random points, branches from earlier ones, converts volumes, reopens,
+// and compares every retained point with the source.
 func TestRandomEpochs(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 3, 4, 5, 6} {
 		t.Run("", func(t *testing.T) {
 			t.Log("seed", seed)
-			src := newSource(t, seed)
+			src := newConvertingSource(t, seed)
+			src.collide = true
 			src.addVolume(600<<10 + 512)
 
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
@@ -105,6 +106,7 @@ func (s *source) step(mayGoBack bool, keep []*sourcePoint) {
 	}
 
 	s.mutate(s.rng.IntN(8))
+	s.convertSome()
 }
 
 // forget drops random points, except the newest and the source's head.
@@ -261,12 +263,13 @@ func TestLeftGroupIsDropped(t *testing.T) {
 
 type kepts []*sourcePoint
 
-// TestCrash crashes before each operation while points are ingested and forgotten. Every retained
-// point offered before the crash reads back intact, and ingestion resumes.
+// TestCrash crashes before each operation while points are ingested, converted and forgotten. Every
+// retained point offered before the crash reads back intact, and ingestion resumes.
 func TestCrash(t *testing.T) {
 	const seed = 21
 	t.Log("seed", seed)
-	src := newSource(t, seed)
+	src := newConvertingSource(t, seed)
+	src.collide = true
 	src.addVolume(200 << 10)
 	rec := durabletest.New(t, seed)
 	rec.Stride = 3
@@ -285,6 +288,7 @@ func TestCrash(t *testing.T) {
 	var keep []*sourcePoint
 	for i := range 8 {
 		src.mutate(3)
+		src.convertSome()
 		p := src.seal()
 		keep = append(keep, p)
 		n.Advance(p.entry)

@@ -44,7 +44,7 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 func TestRebuildIndex(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			src := newSource(t, 700+seed)
+			src := newConvertingSource(t, 700+seed)
 			src.addVolume(600<<10 + 512)
 
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {

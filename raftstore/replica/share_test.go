@@ -78,8 +78,11 @@ func TestSharingFollowsTheRules(t *testing.T) {
 
 			n.shrink()
 			wantCopies(t, n.Usage().PackBytes, c.copies)
-			if u := n.Usage(); u.RewrittenBytes != 0 || u.BlocksLive*leaf.BlockSize != 4*copyBytes || n.store.Index.HasReferences() != (c.copies < 4) {
-				t.Errorf("%+v, references: %v", u, n.store.Index.HasReferences())
+			if u := n.Usage(); u.RewrittenBytes != 0 || u.BlocksLive*leaf.BlockSize != 4*copyBytes {
+				t.Errorf("%+v", u)
+			}
+			if files := n.store.PackStore.ReferenceFiles(); (len(files) > 0) != (c.copies < 4) {
+				t.Errorf("reference files: %v", files)
 			}
 
 			wantCopies(t, n.quotaBytes(b), 2)
@@ -250,6 +253,9 @@ func TestBucketKeepsOneCopy(t *testing.T) {
 	for oldMember, copies := range map[bool]float64{false: 1, true: 4} {
 		p, src := newPool(t), newSource(t, 1)
 		p.oldMember = oldMember
+		if oldMember {
+			src.initial = leaf.Scheme{}
+		}
 		a, b := p.node(src, 0, unthrottled), p.node(src, 1, unthrottled)
 		content := bytes.Repeat(src.random(copyBytes), 2)
 		for i := range int64(2) {

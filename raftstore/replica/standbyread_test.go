@@ -17,7 +17,6 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
@@ -149,7 +148,7 @@ func TestStandbyDiskSparesTheStore(t *testing.T) {
 // the earlier block. The block counts as changed, unless a later point has the earlier content again.
 func TestCollidingBlockIsAChange(t *testing.T) {
 	c := newStandbyCase(t)
-	a, b := leaftest.Colliding(t)
+	a, b := forgedBlocks(t)
 	const off = 3 * leaf.BlockSize
 
 	var points []*sourcePoint

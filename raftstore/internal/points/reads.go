@@ -142,7 +142,9 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 
 	var failed error // a local read error, which another replica's answer must not hide
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
-		leavesOf := rd.Leaves
+		leavesOf := func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+			return rd.Leaves(ctx, v, scheme, first, count)
+		}
 		switch {
 		case r.GetRead():
 			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
@@ -150,7 +152,7 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 			}
 		case r.GetReadable():
 			leavesOf = func(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-				return rd.ReadableLeaves(ctx, v, first, count)
+				return rd.ReadableLeaves(ctx, v, scheme, first, count)
 			}
 		}
 

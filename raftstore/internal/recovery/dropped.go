@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -55,6 +56,17 @@ type evidence struct {
 	objects   *objectTable
 	intact    *index.Contents  // the node's index; nil if it is lost
 	rebuild   *replica.Rebuild // nil if no rebuild was needed
+}
+
+// leafKey returns a key that any point has had, even one that is dropped, or the zero Key.
+func (e *evidence) leafKey() leaf.Key {
+	if e.intact != nil && len(e.intact.LeafKeys) > 0 {
+		return e.intact.LeafKeys[0]
+	}
+	if e.rebuild != nil && len(e.rebuild.Contents.LeafKeys) > 0 {
+		return e.rebuild.Contents.LeafKeys[0]
+	}
+	return leaf.Key{}
 }
 
 // retained returns the points that a recovery must keep.

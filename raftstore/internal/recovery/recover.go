@@ -44,6 +44,7 @@ func (r *Source) Recover(ctx context.Context, in *meta.RecoveryInput, acceptLoss
 		out.Rebuilt = e.rebuild.Rebuilt
 	}
 
+	in.LeafKey = e.leafKey()
 	in.LastObject = max(e.objects.last, chosen.LastObject)
 
 	if out.Dropped, _ = e.droppedBy(chosen); len(out.Dropped) > 0 {

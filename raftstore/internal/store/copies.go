@@ -261,8 +261,10 @@ type PointReader interface {
 	ReadStored(v ident.VolumeID, p []byte, off int64) error
 	Frames(v ident.VolumeID, list ranges.Set, visit func(first, count int, typ uint8, body []byte)) error
 	Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
-	Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
-	ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+	Leaves(ctx context.Context, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int) ([]leaf.Leaf, error)
+	ReadableLeaves(
+		ctx context.Context, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int,
+	) ([]leaf.Leaf, error)
 	Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
 	ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (replica.Explanation, error)
 	Content(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -227,4 +228,27 @@ func SegmentBytes(reserve int64) int {
 		return segmentBytesMax
 	}
 	return int(min(max(reserve/segmentDivisor, segmentBytesMin), segmentBytesMax))
+}
+
+// keyedPacks verifies bulk packs with the leaf key of their group.
+type keyedPacks struct {
+	*packs.Store
+	raft *consensus.Server
+}
+
+// Put implements packStore.
+func (s keyedPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
+	if !pack.IsBulk(b) {
+		return s.Store.Put(group, id, b)
+	}
+
+	key := consensus.View(s.raft, func(st *meta.State) leaf.Key { return st.LeafKeyOf(group) })
+	s.LeafKeys.Add(key)
+	err := s.Store.Put(group, id, b)
+
+	// A gateway can learn the key before a follower does, and must then try again.
+	if errors.Is(err, pack.ErrCorrupt) && key.IsZero() && !s.raft.Leading() {
+		return fmt.Errorf("%w: node %s may lack the leaf key: %s", rpc.ErrNoQuorum, s.raft.Name(), err.Error())
+	}
+	return err
 }

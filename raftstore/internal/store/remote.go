@@ -94,13 +94,16 @@ func (r *RemoteReplicas) ReadPoint(ctx context.Context, p ident.Point, v ident.V
 }
 
 // Leaves implements replica.Peer.
-func (r *RemoteReplicas) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+func (r *RemoteReplicas) Leaves(
+	ctx context.Context, p ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int,
+) ([]leaf.Leaf, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
 		return c.Leaves(ctx, &rpc.LeavesRequest{
 			Point:  rpc.FromPoint(p),
 			Volume: v.UUID[:],
 			First:  first,
 			Count:  uint32(count),
+			Scheme: rpc.FromScheme(scheme),
 		})
 	})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
@@ -115,6 +116,7 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 		Keys:         s.Keys,
 		FS:           s.opt.Writeback.FS(),
 		Logger:       log,
+		LeafKey:      func() leaf.Key { return consensus.View(s.raft, (*meta.State).LeafKey) },
 	})
 	if err != nil {
 		return err
@@ -122,7 +124,8 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 	if err := s.checkWirePackKeys(); err != nil {
 		return err
 	}
-	if s.Deleter, err = openPackDeleter(s.folder.Path("freed"), quotaPacks{backlogPacks{s.Packs, s}, s}, log); err != nil {
+	guarded := quotaPacks{backlogPacks{keyedPacks{s.Packs, s.raft}, s}, s}
+	if s.Deleter, err = openPackDeleter(s.folder.Path("freed"), guarded, log); err != nil {
 		return err
 	}
 

@@ -60,7 +60,7 @@ func longObject(t *testing.T, rng *rand.Rand) ([]byte, uint32, *Catalogue) {
 			for j := 0; j < len(data); j += 8 {
 				data[j], data[j+1] = byte(rng.Uint32()), byte(rng.Uint32())
 			}
-			blocks = append(blocks, Block{Index: uint8(i), Class: classify.LargeData, Leaf: leaf.Of(data), Data: data})
+			blocks = append(blocks, Block{Index: uint8(i), Class: classify.LargeData, Leaf: leaf.Key{}.Of(data), Data: data})
 		}
 		b.Add(slot, blocks)
 	}

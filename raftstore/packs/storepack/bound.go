@@ -90,14 +90,15 @@ func opened(what string, err error) error {
 
 // CheckObject verifies an object that was built with a nonce, by decoding each frame and comparing
 // its blocks with their leaves.
-func CheckObject(content []byte, catalogue uint32, o Opener) error {
+func CheckObject(content []byte, catalogue uint32, o Opener, leafKeys *LeafKeys) error {
 	c, err := ParseCatalogue(content[catalogue:], catalogue, o)
 	if err != nil {
 		return err
 	}
+	nonce := func() (Nonce, error) { return c.Nonce, nil }
 	for i := range c.Frames {
 		f := &c.Frames[i]
-		if _, err := decodeShared(content[f.At:f.At+f.Len], Ref{At: f.At, Len: f.Len}, o, func() (Nonce, error) { return c.Nonce, nil }); err != nil {
+		if _, err := decodeShared(content[f.At:f.At+f.Len], Ref{At: f.At, Len: f.Len}, o, leafKeys, nonce); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func TestEncryptedObject(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("catalogue %+v, %v; want %+v", got, err, want)
 	}
-	if err := CheckObject(content, at, ring); err != nil {
+	if err := CheckObject(content, at, ring, nil); err != nil {
 		t.Fatal(err)
 	}
 
@@ -158,7 +158,7 @@ func FuzzBound(f *testing.F) {
 			Pack: 1 | Shared,
 			At:   at,
 			Len:  uint32(len(b)),
-		}, ring, func() (Nonce, error) { return nonce, nil })
+		}, ring, nil, func() (Nonce, error) { return nonce, nil })
 		if err == nil && (!own[string(payload)] || len(fr.Data) != len(fr.Blocks)*leaf.BlockSize) {
 			t.Fatalf("%d bytes were taken for a frame at %d", len(payload), at)
 		}

@@ -84,7 +84,7 @@ func (k *Bulk) add(fr pack.Frame, h *Head, body []byte) error {
 
 // VerifyBulk is ParseBulk, and also decompresses every frame and compares its blocks with their
 // leaves.
-func VerifyBulk(b []byte) error {
+func VerifyBulk(b []byte, leafKeys *LeafKeys) error {
 	k, err := ParseBulk(b)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func VerifyBulk(b []byte) error {
 	defer frameBuffers.Put(buf)
 
 	for i := range k.Frames {
-		if err := k.Frames[i].verify(buf[:SlotBytes]); err != nil {
+		if err := k.Frames[i].verify(buf[:SlotBytes], leafKeys); err != nil {
 			return fmt.Errorf("%w: bulk pack: frame at %d: %v", pack.ErrCorrupt, k.Frames[i].At, err)
 		}
 	}
@@ -102,15 +102,15 @@ func VerifyBulk(b []byte) error {
 	return nil
 }
 
-func (f *BulkFrame) verify(buf []byte) error {
+func (f *BulkFrame) verify(buf []byte, leafKeys *LeafKeys) error {
 	if f.typ == TypeRaw && len(f.body) == SlotBytes {
 		buf = f.body
 	} else if err := expand(buf, f.typ, f.body); err != nil {
 		return err
 	}
 	for i, k := range f.Blocks {
-		if got := leaf.Of(buf[i*leaf.BlockSize:][:leaf.BlockSize]); got != k.Leaf || got == 0 {
-			return fmt.Errorf("block %d is zero or has leaf %016x, want %016x", i, uint64(got), uint64(k.Leaf))
+		if k.Leaf == 0 || !leafKeys.Verify(buf[i*leaf.BlockSize:][:leaf.BlockSize], k.Leaf) {
+			return fmt.Errorf("block %d is zero or does not have leaf %016x", i, uint64(k.Leaf))
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func slotText(slot uint64) (b []byte) {
 func bulkFrame(typ, volume uint8, slot uint64, content, body []byte) []byte {
 	var leaves [SlotBlocks]leaf.Leaf
 	for i := range leaves {
-		leaves[i] = leaf.Of(content[i*leaf.BlockSize:][:leaf.BlockSize])
+		leaves[i] = leaf.Key{}.Of(content[i*leaf.BlockSize:][:leaf.BlockSize])
 	}
 	b := append(pack.BeginBulkFrame(nil, pack.BulkVolumeOf(ident.VolumeID{UUID: ident.UUID{volume}}), slot, &leaves), body...)
 	pack.EndFrame(b, 0, typ)
@@ -40,7 +40,7 @@ func TestInvalidBulkPacks(t *testing.T) {
 	text, zeroes := slotText(1), make([]byte, SlotBytes)
 	loose, _ := compressLoosely(nil, text)
 	good := func(volume uint8, slot uint64) []byte { return bulkFrame(TypeLoose, volume, slot, text, loose) }
-	if err := VerifyBulk(bulkPack(good(0, 1), bulkFrame(TypeRaw, 0, 2, text, text))); err != nil {
+	if err := VerifyBulk(bulkPack(good(0, 1), bulkFrame(TypeRaw, 0, 2, text, text)), nil); err != nil {
 		t.Fatal(err)
 	}
 
@@ -50,7 +50,7 @@ func TestInvalidBulkPacks(t *testing.T) {
 	}
 
 	var part Builder
-	part.Add(1, []Block{{Leaf: leaf.Of(text[:leaf.BlockSize]), Data: text[:leaf.BlockSize]}})
+	part.Add(1, []Block{{Leaf: leaf.Key{}.Of(text[:leaf.BlockSize]), Data: text[:leaf.BlockSize]}})
 	part.cut()
 
 	for name, b := range map[string][]byte{
@@ -67,7 +67,7 @@ func TestInvalidBulkPacks(t *testing.T) {
 		"part of a slot":    bulkPack(part.out),
 		"too many frames":   bulkPack(many...),
 	} {
-		if err := VerifyBulk(b); !errors.Is(err, pack.ErrCorrupt) {
+		if err := VerifyBulk(b, nil); !errors.Is(err, pack.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -79,7 +79,7 @@ const linkedFixture = "testdata/linked/00000005-00000007-0000000000000009.pack"
 
 func TestLinkedFixture(t *testing.T) {
 	b, err := os.ReadFile(linkedFixture)
-	if err := errors.Join(err, VerifyBulk(b)); err != nil {
+	if err := errors.Join(err, VerifyBulk(b, nil)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -111,7 +111,7 @@ func FuzzBulk(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, typ uint8, payload []byte) {
-		if err := VerifyBulk(bulkPack(pack.AppendFrame(nil, typ, payload))); err != nil {
+		if err := VerifyBulk(bulkPack(pack.AppendFrame(nil, typ, payload)), nil); err != nil {
 			if !errors.Is(err, pack.ErrCorrupt) {
 				t.Fatal(err)
 			}
@@ -120,7 +120,7 @@ func FuzzBulk(f *testing.F) {
 
 		frame, err := DecodeFrame(typ, payload)
 		if err == nil {
-			err = checkLeaves(frame)
+			err = checkLeaves(frame, nil)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -267,13 +266,13 @@ func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 }
 
 // checkLeaves compares the content of a frame with the leaves that it names.
-func checkLeaves(f *Frame) error {
+func checkLeaves(f *Frame, leafKeys *LeafKeys) error {
 	if f.HasDeltas() {
 		return errDeltas
 	}
 	for i := range f.Blocks {
-		if got := leaf.Of(f.Block(i)); got != f.Blocks[i].Leaf {
-			return fmt.Errorf("%w: block %d of the frame has leaf %016x, want %016x", ErrFrame, i, uint64(got), uint64(f.Blocks[i].Leaf))
+		if want := f.Blocks[i].Leaf; !leafKeys.Verify(f.Block(i), want) {
+			return fmt.Errorf("%w: block %d of the frame does not have leaf %016x", ErrFrame, i, uint64(want))
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func objectOf(tb testing.TB, b *Builder, nonce Nonce, rng *rand.Rand) ([]byte, u
 					blocks = append(blocks, Block{
 						Index: uint8(3 + i),
 						Class: classify.SmallData,
-						Leaf:  leaf.Of(data),
+						Leaf:  leaf.Key{}.Of(data),
 						Data:  data,
 					})
 				}
@@ -144,7 +144,7 @@ func TestLeavesAreCompared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckObject(content, at, nil); !errors.Is(err, ErrFrame) {
+	if err := CheckObject(content, at, nil, nil); !errors.Is(err, ErrFrame) {
 		t.Errorf("content with another leaf: %v", err)
 	}
 }

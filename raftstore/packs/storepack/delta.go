@@ -67,7 +67,7 @@ func (h *Head) parseDeltas(b []byte) ([]byte, error) {
 // EncodeDelta returns the delta from base to block, or nil if it takes more than one part in
 // divisor of the compressed block. It applies the result again, because that will replace the only
 // copy.
-func EncodeDelta(base, block []byte, want leaf.Leaf, divisor int) []byte {
+func EncodeDelta(base, block []byte, want leaf.Leaf, leafKeys *LeafKeys, divisor int) []byte {
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
 
@@ -77,7 +77,7 @@ func EncodeDelta(base, block []byte, want leaf.Leaf, divisor int) []byte {
 	if (len(delta)+deltaHead)*divisor > wholeBytes {
 		return nil
 	}
-	if ApplyDelta(decoded, base, delta, want) != nil || !bytes.Equal(decoded, block) {
+	if ApplyDelta(decoded, base, delta, want, leafKeys) != nil || !bytes.Equal(decoded, block) {
 		return nil
 	}
 	return bytes.Clone(delta)
@@ -85,15 +85,15 @@ func EncodeDelta(base, block []byte, want leaf.Leaf, divisor int) []byte {
 
 // ApplyDelta fills the block p from a base and a delta. It returns ErrDamaged unless the result has
 // the leaf want.
-func ApplyDelta(p, base, delta []byte, want leaf.Leaf) error {
+func ApplyDelta(p, base, delta []byte, want leaf.Leaf, leafKeys *LeafKeys) error {
 	if n, err := s2.DecodedLen(delta); err != nil || n != len(p) {
 		return fmt.Errorf("%w: a delta does not begin with the length of a block", ErrDamaged)
 	}
 	if _, err := s2.MakeDictManual(base, 0).Decode(p, delta); err != nil {
 		return fmt.Errorf("%w: applying a delta: %w", ErrDamaged, err)
 	}
-	if got := leaf.Of(p); got != want {
-		return fmt.Errorf("%w: a delta gives leaf %016x, want %016x", ErrDamaged, uint64(got), uint64(want))
+	if !leafKeys.Verify(p, want) {
+		return fmt.Errorf("%w: the result of a delta does not have leaf %016x", ErrDamaged, uint64(want))
 	}
 	return nil
 }

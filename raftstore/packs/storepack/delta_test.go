@@ -36,18 +36,18 @@ func TestStoredDelta(t *testing.T) {
 	base, want := versions()
 	stored := storedDeltaFrame(t)
 	f, err := DecodeFrame(stored.Type, stored.Payload)
-	if err != nil || f.Deltas[0].Base != leaf.Of(base) {
+	if err != nil || f.Deltas[0].Base != (leaf.Key{}).Of(base) {
 		t.Fatalf("got %+v, %v", f, err)
 	}
 
 	got := make([]byte, leaf.BlockSize)
-	if err := ApplyDelta(got, base, f.Block(0), f.Blocks[0].Leaf); err != nil || !bytes.Equal(got, want) {
+	if err := ApplyDelta(got, base, f.Block(0), f.Blocks[0].Leaf, nil); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the block differs: %v", err)
 	}
-	if err := ApplyDelta(got, want, f.Block(0), f.Blocks[0].Leaf); !errors.Is(err, ErrDamaged) {
+	if err := ApplyDelta(got, want, f.Block(0), f.Blocks[0].Leaf, nil); !errors.Is(err, ErrDamaged) {
 		t.Errorf("with another base: %v", err)
 	}
-	if _, err := new(Head).parse(stored.Payload); !errors.Is(err, ErrFrame) || checkLeaves(f) == nil {
+	if _, err := new(Head).parse(stored.Payload); !errors.Is(err, ErrFrame) || checkLeaves(f, nil) == nil {
 		t.Errorf("a bulk pack or an object may have deltas: %v", err)
 	}
 }
@@ -63,7 +63,7 @@ func FuzzDelta(f *testing.F) {
 		}
 		got := make([]byte, leaf.BlockSize)
 		for i := range frame.Deltas {
-			if err := ApplyDelta(got, base, frame.Block(i), frame.Blocks[i].Leaf); err != nil && !errors.Is(err, ErrDamaged) {
+			if err := ApplyDelta(got, base, frame.Block(i), frame.Blocks[i].Leaf, nil); err != nil && !errors.Is(err, ErrDamaged) {
 				t.Fatal(err)
 			}
 		}

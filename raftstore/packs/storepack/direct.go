@@ -35,7 +35,7 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 	}
 
 	for i, want := range leaves {
-		if leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize]) != want {
+		if !s.opt.LeafKeys.Verify(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize], want) {
 			return false
 		}
 	}

@@ -26,7 +26,7 @@ func block(index uint8, seed uint64, n int) Block {
 			data[i] &= 3 // compresses
 		}
 	}
-	return Block{Index: index, Class: classify.Class(1 + seed%4), Leaf: leaf.Of(data), Data: data}
+	return Block{Index: index, Class: classify.Class(1 + seed%4), Leaf: leaf.Key{}.Of(data), Data: data}
 }
 
 type slotBlocks struct {

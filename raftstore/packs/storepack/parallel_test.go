@@ -23,7 +23,7 @@ func TestCompressorsBuildTheSameFrames(t *testing.T) {
 				if point == 3 {
 					data = nil
 				}
-				positions = append(positions, b.Add(slot, []Block{{Leaf: leaf.Of(data), Data: data}}))
+				positions = append(positions, b.Add(slot, []Block{{Leaf: leaf.Key{}.Of(data), Data: data}}))
 			}
 		}
 

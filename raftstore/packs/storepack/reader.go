@@ -32,7 +32,8 @@ func (r *Reader) Read(ref Ref) (*Frame, error) {
 func (r *Reader) read(ref Ref) (*Frame, error) {
 	if remote := r.s.opt.Remote; remote != nil && IsShared(ref.Pack) {
 		if b := r.ahead.get(ref); b != nil {
-			return decodeShared(b, ref, remote, func() (Nonce, error) { return remote.Nonce(ref.Pack) })
+			nonce := func() (Nonce, error) { return remote.Nonce(ref.Pack) }
+			return decodeShared(b, ref, remote, r.s.opt.LeafKeys, nonce)
 		}
 	}
 	return r.s.ReadUncached(ref)

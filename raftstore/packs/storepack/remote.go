@@ -39,7 +39,7 @@ func (s *Store) readShared(ref Ref, uncached bool) (*Frame, error) {
 	nonce := func() (Nonce, error) { return remote.Nonce(ref.Pack) }
 	if !uncached {
 		if b := remote.Cached(ref.Pack, ref.At, ref.Len); b != nil {
-			f, err := decodeShared(b, ref, remote, nonce)
+			f, err := decodeShared(b, ref, remote, s.opt.LeafKeys, nonce)
 			if err == nil || !errors.Is(err, ErrDamaged) {
 				return f, err
 			}
@@ -47,7 +47,7 @@ func (s *Store) readShared(ref Ref, uncached bool) (*Frame, error) {
 		}
 
 		if b := s.ahead.get(ref); b != nil {
-			if f, err := decodeShared(b, ref, remote, nonce); err == nil || !errors.Is(err, ErrDamaged) {
+			if f, err := decodeShared(b, ref, remote, s.opt.LeafKeys, nonce); err == nil || !errors.Is(err, ErrDamaged) {
 				return f, err
 			}
 			s.ahead.forget(ref.Pack)
@@ -61,7 +61,7 @@ func (s *Store) readShared(ref Ref, uncached bool) (*Frame, error) {
 	var f *Frame
 	b, err := remote.Fetch(ref.Pack, ref.At, ref.Len)
 	if err == nil {
-		f, err = decodeShared(b, ref, remote, nonce)
+		f, err = decodeShared(b, ref, remote, s.opt.LeafKeys, nonce)
 	}
 
 	s.failures.note(ref, err, time.Now())
@@ -71,7 +71,7 @@ func (s *Store) readShared(ref Ref, uncached bool) (*Frame, error) {
 	return f, err
 }
 
-func decodeShared(b []byte, ref Ref, o Opener, nonce func() (Nonce, error)) (*Frame, error) {
+func decodeShared(b []byte, ref Ref, o Opener, leafKeys *LeafKeys, nonce func() (Nonce, error)) (*Frame, error) {
 	fr, err := pack.ParseFrame(b, ref.At)
 	if err != nil {
 		return nil, fmt.Errorf("%w: object %d: %w", ErrDamaged, ref.Pack&^Shared, err)
@@ -86,7 +86,7 @@ func decodeShared(b []byte, ref Ref, o Opener, nonce func() (Nonce, error)) (*Fr
 		f, err = DecodeFrame(typ, payload)
 	}
 	if err == nil {
-		err = checkLeaves(f)
+		err = checkLeaves(f, leafKeys)
 	}
 	if err := opened(fmt.Sprintf("object %d at %d", ref.Pack&^Shared, ref.At), err); err != nil {
 		return nil, err

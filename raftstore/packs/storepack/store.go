@@ -38,6 +38,7 @@ type Options struct {
 	CacheBytes int64      // decoded frames kept in memory; default 32 MiB
 	FilesMax   int        // packs kept open for reading; default 256
 	Keys       *keys.Ring // decrypts encrypted frames
+	LeafKeys   *LeafKeys  // verifies blocks against their leaves
 	Remote     Remote     // the bucket; nil if there is none
 	Logger     *slog.Logger
 

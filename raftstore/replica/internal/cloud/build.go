@@ -195,7 +195,7 @@ func (b *objectBuilder) finish() (*newObject, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := storepack.CheckObject(content, at, b.s.Opt.Keys); err != nil {
+	if err := storepack.CheckObject(content, at, b.s.Opt.Keys, b.s.Opt.LeafKeys); err != nil {
 		return nil, fmt.Errorf("an object failed verification before its upload to the bucket: %w", err)
 	}
 

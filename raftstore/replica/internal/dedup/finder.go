@@ -333,8 +333,7 @@ func (l *Finder) Read(groups []ident.GroupID, from pack.Location, p []byte) erro
 			if v.Number != from.Volume || from.Number > h.Number {
 				continue
 			}
-			w := l.s.View(&v, from.Number)
-			return w.ReadAt(p, int64(from.Block)*leaf.BlockSize)
+			return l.s.ReadAt(&v, from.Number, p, int64(from.Block)*leaf.BlockSize)
 		}
 	}
 	return fmt.Errorf("%w: block %d of volume number %d at point %d", store.ErrNotIngested, from.Block, from.Volume, from.Number)

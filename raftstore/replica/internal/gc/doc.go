@@ -64,9 +64,9 @@
 // the same neighbours, so this also finds the blocks that were not sampled. Memory does not depend
 // on the size of the store.
 //
-// A leaf has 64 bits and can be forged. Before it shares a block, the node reads the existing copy,
-// bypassing its caches, and compares the bytes. This also keeps it from replacing a good block with
-// a damaged one.
+// A gateway knows the leaf key, and can forge a leaf. Before it shares a block, the node therefore
+// reads the existing copy, bypassing its caches, and compares the bytes. This also keeps it from
+// replacing a good block with a damaged one.
 //
 // Limits: Only aligned blocks of 4 KiB are compared, and isolated duplicates can be missed.
 package gc

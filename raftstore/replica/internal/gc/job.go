@@ -101,7 +101,7 @@ func (j *job) prepare(cold bool) error {
 	j.frames, j.cold = frames, (cold || state.Cold) && !j.s.Opt.HasBucket
 	j.sparse = j.s.Index.Packs.IsSparse(j.no)
 	j.dedup = j.cold && j.s.Opt.Domain != nil
-	j.makesDeltas = cold && j.dedup
+	j.makesDeltas = cold && j.cold
 	j.referenced = j.referencedFrames()
 
 	shares := j.dedup || state.ReferencesEnd > 0

@@ -277,7 +277,7 @@ func backfillFromPeer(ctx context.Context, a *assembly) error {
 	for _, v := range a.commit.Volumes {
 		c := &comparison{
 			to:    o,
-			v:     &newVolume{id: v.Volume, size: v.Size},
+			v:     &newVolume{id: v.Volume, size: v.Size, scheme: v.Scheme},
 			peer:  a.opt.Peer,
 			point: a.commit.Point(),
 			log:   a.s.Opt.Logger,

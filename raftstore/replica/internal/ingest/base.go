@@ -112,6 +112,7 @@ func (pb *pointBuilder) adopt(v *newVolume) error {
 type baseView struct {
 	view   *store.View
 	pb     *pointBuilder
+	scheme leaf.Scheme // of the commit
 	waited bool
 }
 
@@ -127,6 +128,10 @@ func (w *baseView) ReadAt(p []byte, off int64) error {
 func (w *baseView) Waited() bool { return w.waited }
 
 func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
+	if w.scheme != w.view.Scheme() {
+		return w.view.Leaves(w.pb.s.Ctx, w.scheme, first, out)
+	}
+
 	return w.view.Slots(w.pb.reader, first, uint64(len(out)), func(blocks []index.Block) {
 		for i := range blocks {
 			out[i] = blocks[i].Leaf

@@ -106,7 +106,7 @@ func (c *comparison) flush(ctx context.Context) error {
 
 func (c *comparison) compareRanges(ctx context.Context) error {
 	calls, err := c.ranges.ask(ctx, func(ctx context.Context, k *call) (err error) {
-		k.leaves, err = c.peer.Leaves(ctx, c.point, c.v.id, k.first, k.count)
+		k.leaves, err = c.peer.Leaves(ctx, c.point, c.v.id, c.v.scheme, k.first, k.count)
 		if err == nil && len(k.leaves) != k.count {
 			err = fmt.Errorf("%w: %d leaves, asked for %d", target.ErrOutOfRange, len(k.leaves), k.count)
 		}
@@ -133,6 +133,10 @@ func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.
 
 	there, err := c.to.referenceBucket(c.v, first, theirs, mine)
 	if err != nil {
+		return err
+	}
+
+	if err := c.convertLocal(first, theirs, there, classes); err != nil {
 		return err
 	}
 
@@ -168,7 +172,38 @@ func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.
 	return nil
 }
 
-// localLeaves returns this node's leaves, as if the volume had its new size.
+// convertLocal stores the converted blocks of a range again whose content this node has, so that
+// only the others are fetched. It skips the blocks that are marked in done, and marks those that it
+// stores.
+func (c *comparison) convertLocal(first uint64, theirs []leaf.Leaf, done []bool, classes classList) error {
+	span := c.v.converted()
+	end := min(int64(first)+int64(len(theirs)), span.To, c.v.scheme.Boundary)
+
+	var content [leaf.BlockSize]byte
+	for block := max(int64(first), span.From); block < end; block++ {
+		i := block - int64(first)
+		if done[i] || theirs[i] == 0 {
+			continue
+		}
+		if err := c.v.old.ReadIntact(content[:], uint64(block)); err != nil {
+			return err
+		}
+		if c.v.scheme.Of(block, content[:]) != theirs[i] {
+			continue
+		}
+
+		length := min(leaf.BlockSize, c.v.size-block*leaf.BlockSize)
+		if err := c.emit(&call{first: uint64(block), classes: classes, content: content[:length]}); err != nil {
+			return err
+		}
+		done[i] = true
+	}
+
+	return nil
+}
+
+// localLeaves returns this node's leaves, as if the volume had its new size. A leaf of another
+// scheme says nothing, and is returned as 0.
 func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	v, out := c.v, make([]leaf.Leaf, n)
 	if v.old == nil {
@@ -185,8 +220,11 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 
 	known := make([]index.Block, min(uint64(n), have-first))
 	err := v.old.Blocks(first, known)
+	converted := v.converted()
 	for i := range known {
-		out[i] = known[i].Leaf
+		if !converted.Contains(int64(first) + int64(i)) {
+			out[i] = known[i].Leaf
+		}
 	}
 
 	return out, err
@@ -233,7 +271,7 @@ func (c *comparison) read(ctx context.Context, k *call) error {
 
 	for i, want := range k.leaves {
 		at := i * leaf.BlockSize
-		if got := leaf.Of(b[at:min(at+leaf.BlockSize, len(b))]); got != want {
+		if got := c.v.scheme.Of(int64(k.first)+int64(i), b[at:min(at+leaf.BlockSize, len(b))]); got != want {
 			return store.ReadError(off+int64(at), leaf.BlockSize, fmt.Errorf("peer sent leaf %016x, announced %016x", uint64(got), uint64(want)))
 		}
 	}

@@ -40,6 +40,9 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 
 	for _, v := range pb.order {
 		c := &comparison{to: pb, v: v, peer: in.opt.Peer, point: pb.point, log: in.s.Opt.Logger}
+		if v.old != nil {
+			v.old = v.old.ForManyCalls()
+		}
 		if sound && v.old != nil {
 			c.since = pb.base.Point.Point
 		}
@@ -74,26 +77,40 @@ func usableBase(older *store.Point, c *chain.Commit) *store.Point {
 }
 
 // run copies the volume.
-func (c *comparison) run(ctx context.Context) (err error) {
-	off := int64(0)
-	if peer, ok := c.peer.(ChangeLister); ok && !c.since.IsZero() {
-		off, err = c.changes(ctx, peer)
+func (c *comparison) run(ctx context.Context) error {
+	// A list of changes omits the converted blocks that have kept their content.
+	span := c.v.converted()
+	from := min(span.From*leaf.BlockSize, c.v.size)
+	to := min(span.To*leaf.BlockSize, c.v.size)
+
+	if err := c.changedContent(ctx, 0, from); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.content(ctx, off)
+	if err := c.content(ctx, from, to); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := c.changedContent(ctx, to, c.v.size); err != nil {
 		return err
 	}
 	return c.flush(ctx)
 }
 
+// changedContent compares the bytes from off up to limit, or only those that have changed if the
+// peer can list them.
+func (c *comparison) changedContent(ctx context.Context, off, limit int64) (err error) {
+	if peer, ok := c.peer.(ChangeLister); ok && !c.since.IsZero() {
+		if off, err = c.changes(ctx, peer, off, limit); err != nil {
+			return err
+		}
+	}
+	return c.content(ctx, off, limit)
+}
+
 // changes compares the ranges that the peer lists as changed, and returns the offset up to which it
 // got a list. The peer cannot give one if it no longer has this node's newest point.
-func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, error) {
-	off := int64(0)
-	for step := c.v.size; off < c.v.size; {
-		end := min(off+step, c.v.size)
+func (c *comparison) changes(ctx context.Context, peer ChangeLister, off, limit int64) (int64, error) {
+	for step := limit - off; off < limit; {
+		end := min(off+step, limit)
 		x, err := peer.Changes(ctx, c.point, c.since, c.v.id, off, end-off)
 		if err != nil {
 			c.log.Info("replica: no peer lists the changes of a point; all of it is compared", "point", c.point, "err", err)
@@ -126,10 +143,10 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 	return off, nil
 }
 
-// content compares all of the peer's content from off to the end of the volume.
-func (c *comparison) content(ctx context.Context, off int64) error {
-	for step := int64(copyRange); off < c.v.size; {
-		end := min(off+step, c.v.size)
+// content compares all of the peer's content from off up to limit.
+func (c *comparison) content(ctx context.Context, off, limit int64) error {
+	for step := int64(copyRange); off < limit; {
+		end := min(off+step, limit)
 		extents, err := c.peer.Extents(ctx, c.point, c.v.id, off, end-off)
 		if err != nil {
 			return err

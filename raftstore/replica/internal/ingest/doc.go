@@ -2,14 +2,25 @@
 //
 // A worker fetches the wire packs of a point, decodes them against the base point, and writes the
 // changed blocks to store packs and their locations to the index. It computes the state hash of
-// every volume from the stored bytes, and compares it with the commit. Only then does the point
-// become visible. After a crash, the previous point is intact and the commit is ingested again.
+// every volume from the leaves of the stored blocks, and compares it with the commit. Only then does
+// the point become visible. After a crash, the previous point is intact and the commit is ingested
+// again. A block that the decoder supplies whole keeps the leaf that the decoder has verified.
 // Bulk packs are not decoded: their frames become part of the store as they are, and the state hash
 // is computed from their leaves.
 //
 // If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or
 // no replica stores it, a later point is copied instead. If no replica can help, the group is stuck
 // until its gateway sends a resync commit, which is applied to the newest stored point.
+//
+// # A commit can convert leaves
+//
+// If a commit gives a volume another leaf scheme than its base has, the worker first stores the
+// affected blocks again with their new leaves, and then decodes the packs. The state hash therefore
+// finds a block that an earlier collision has made wrong, and that failure is handled like any
+// other. A copy from a peer fetches only those blocks of the range whose content differs.
+//
+// Limit: The conversion reads the store, and not a standby disk. It waits if the blocks are in a
+// bucket that cannot be reached.
 //
 // # A node catches up in order
 //

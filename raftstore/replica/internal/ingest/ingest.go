@@ -142,7 +142,8 @@ func (in *ingester) decode(
 
 	// A large point leaves the small lane before any work is done, so that it delays no small one.
 	estimate := workOf(entry.Commit)
-	if estimate.changed > SmallChangeBytes && turn.lane == group.Small {
+	converting := converts(entry.Commit, base)
+	if (converting || estimate.changed > SmallChangeBytes) && turn.lane == group.Small {
 		return nil, errLarge
 	}
 
@@ -165,11 +166,18 @@ func (in *ingester) decode(
 	work := max(wire, estimate.scattered)
 	large := work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes)
 	lagging := !large && work >= lagWireBytes && replica.Lagging()
-	builder.fast = large || lagging
+	builder.fast = large || lagging || converting
 	builder.outOfSpace = replica.OutOfSpace()
 
-	// The journal gets the packs only after the point is verified and stored.
-	kept := in.journal.Collect(entry)
+	// The journal cannot replay a conversion, and begins a new segment after it. It gets the packs of
+	// any other point after that is verified and stored.
+	var kept *journal.Packs
+	if !converting {
+		kept = in.journal.Collect(entry)
+	} else if err := builder.convert(ctx); err != nil {
+		return nil, errors.Join(err, builder.abort())
+	}
+
 	if err := in.decodePacks(ctx, builder, buf, kept); err != nil {
 		kept.Discard()
 		return nil, errors.Join(err, builder.abort())
@@ -217,8 +225,10 @@ func (in *ingester) decodePacks(ctx context.Context, builder *pointBuilder, buf 
 	destination := codec.Target{
 		Old:      builder.old,
 		Size:     builder.size,
+		Scheme:   builder.scheme,
 		Volumes:  commit.VolumeIDs(),
 		Emit:     builder.emit,
+		Leaf:     builder.noteLeaf,
 		Parallel: builder.pool,
 	}
 	if err := in.opt.Decode(ctx, read, destination); err != nil {

@@ -51,6 +51,10 @@ func (n *inserter) run(ctx context.Context, before, next *index.Point) (err erro
 		return err
 	}
 
+	if err := n.s.AddLeafKey(n.commit.Key()); err != nil {
+		return err
+	}
+
 	n.g.Exclusive(func() { n.insertion, err = n.s.Index.BeginInsert(n.point, before, next) })
 	if err != nil {
 		return err
@@ -66,6 +70,7 @@ func (n *inserter) run(ctx context.Context, before, next *index.Point) (err erro
 			volume:   v,
 			content:  n.overlay.volumes[v.ID],
 			want:     n.commit.Volumes[i].State,
+			scheme:   n.commit.Volumes[i].Scheme,
 		}
 		if err := volumes[i].findSlots(); err != nil {
 			return err
@@ -146,6 +151,7 @@ type insertedVolume struct {
 	volume  *index.Volume
 	content *overlayVolume
 	want    leaf.State
+	scheme  leaf.Scheme
 	slots   *roaring64.Bitmap // those that may need an entry
 
 	filling  *batch
@@ -334,7 +340,7 @@ func (v *insertedVolume) readBlock(number uint64, block *storepack.Block) error 
 		return err
 	}
 
-	block.Leaf = leaf.Of(data)
+	block.Leaf = v.scheme.Of(int64(number), data)
 	if block.Leaf == 0 {
 		*block = storepack.Block{Index: block.Index}
 		return nil

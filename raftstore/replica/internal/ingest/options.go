@@ -54,8 +54,10 @@ type Peer interface {
 	// store.ErrNoGoodCopy if all replicas have answered, and those with the point have lost a part
 	// of the range.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
-	// Leaves returns the leaves of count blocks starting at first.
-	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+	// Leaves returns the leaves that count blocks, starting at first, have in the given scheme.
+	Leaves(
+		ctx context.Context, p ident.Point, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int,
+	) ([]leaf.Leaf, error)
 	// Extents describes [off, off+n) in address order.
 	Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error)
 }

@@ -64,7 +64,7 @@ func newOverlay(storage *store.Store, j *journal.Journal, base *store.Point) (*o
 
 	for i := range base.Volumes {
 		v := &base.Volumes[i]
-		view := storage.View(v, base.Number).WithStandby(base.Group, v.ID).ForIngestion().ForManyCalls()
+		view := storage.View(base, v.ID).WithStandby(base.Group, v.ID).ForIngestion().ForManyCalls()
 		changes.volumes[v.ID] = &overlayVolume{o: changes, base: view, size: v.Size, regions: map[uint64]int64{}}
 	}
 
@@ -147,7 +147,14 @@ func (o *overlay) target(commit *chain.Commit) codec.Target {
 		return 0
 	}
 
-	return codec.Target{Old: old, Size: size, Volumes: commit.VolumeIDs(), Emit: o.emit}
+	schemes := commit.Schemes()
+	return codec.Target{
+		Old:     old,
+		Size:    size,
+		Scheme:  func(id ident.VolumeID) leaf.Scheme { return schemes[id] },
+		Volumes: commit.VolumeIDs(),
+		Emit:    o.emit,
+	}
 }
 
 // emit implements codec.Target.Emit and copyTarget.

@@ -38,8 +38,9 @@ type pointBuilder struct {
 	reader *index.Reader
 
 	volumes map[ident.VolumeID]*newVolume
-	order   []*newVolume // sorted by volume number
-	bytes   int64        // memory taken by changed blocks
+	order   []*newVolume  // sorted by volume number
+	bytes   int64         // memory taken by changed blocks
+	decoded []decodedLeaf // of the blocks with content that the decoder is about to emit, in order
 
 	locator    *cloud.Locator // finds blocks that are already in the bucket; may be nil
 	lost       lostBlocks
@@ -63,6 +64,7 @@ type newVolume struct {
 	oldSize int64      // size at the base point; 0 if that lacks the volume
 	state   leaf.State // state hash of the content written so far
 	want    leaf.State
+	scheme  leaf.Scheme
 	blocks  map[uint64]*newBlock
 	touched touchedRanges // ranges that the point changes, for error messages
 	old     *store.View   // content at the base point; nil if that lacks the volume
@@ -74,7 +76,14 @@ type newVolume struct {
 type newBlock struct {
 	data   *[leaf.BlockSize]byte // nil for a zero block
 	class  classify.Class
+	leaf   leaf.Leaf    // of data, if the decoder has computed it; otherwise 0
 	remote *index.Block // if not nil, the block's location in the bucket or in a missing pack; data is then nil
+}
+
+// decodedLeaf is the new leaf of a block, as the decoder has verified it.
+type decodedLeaf struct {
+	block uint64
+	leaf  leaf.Leaf
 }
 
 // newPointBuilder starts to ingest a point on top of base. newest is the group's newest point.
@@ -103,6 +112,10 @@ func (in *ingester) newPointBuilder(
 	if pb.intake, err = in.s.Index.Begin(p.Group, e.Number); err != nil {
 		return nil, err
 	}
+	if err := in.s.AddLeafKey(e.Commit.Key()); err != nil {
+		return nil, errors.Join(err, pb.abort())
+	}
+
 	if err = pb.addVolumes(newest); err == nil {
 		err = pb.branch(newest)
 	}
@@ -124,11 +137,11 @@ func (in *ingester) newPointBuilder(
 func (pb *pointBuilder) addVolumes(newest *store.Point) error {
 	for i := range pb.e.Commit.Volumes {
 		c := &pb.e.Commit.Volumes[i]
-		v := &newVolume{id: c.Volume, size: c.Size, want: c.State, blocks: map[uint64]*newBlock{}}
+		v := &newVolume{id: c.Volume, size: c.Size, want: c.State, scheme: c.Scheme, blocks: map[uint64]*newBlock{}}
 		if pb.base != nil {
 			if old := pb.base.Find(c.Volume); old != nil {
 				v.number, v.oldSize, v.state = old.Number, old.Size, pb.base.State(c.Volume).State
-				v.old = pb.s.View(old, pb.base.Number)
+				v.old = pb.s.View(pb.base, c.Volume)
 			}
 		}
 
@@ -173,14 +186,45 @@ func (pb *pointBuilder) growTails() error {
 	return nil
 }
 
-// old implements codec.Target.Old.
+// old implements codec.Target.Old. A deleted volume can still be the source of a copy.
 func (pb *pointBuilder) old(id ident.VolumeID) codec.View {
-	if pb.base != nil && !pb.e.Commit.IsResync() {
-		if old := pb.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
-			return &baseView{pb: pb, view: pb.s.View(old, pb.base.Number).WithStandby(pb.point.Group, id).ForIngestion().ForManyCalls()}
-		}
+	if pb.base == nil || pb.e.Commit.IsResync() {
+		return nil
+	}
+	view := pb.s.View(pb.base, id)
+	if view == nil {
+		return nil
+	}
+
+	view = view.WithStandby(pb.point.Group, id).ForIngestion().ForManyCalls()
+	return &baseView{pb: pb, view: view, scheme: pb.scheme(id)}
+}
+
+// scheme implements codec.Target.Scheme.
+func (pb *pointBuilder) scheme(id ident.VolumeID) leaf.Scheme {
+	if v := pb.volumes[id]; v != nil {
+		return v.scheme
+	}
+	return leaf.Scheme{}
+}
+
+// noteLeaf implements codec.Target.Leaf.
+func (pb *pointBuilder) noteLeaf(_ ident.VolumeID, block uint64, _, after leaf.Leaf) error {
+	if after != 0 {
+		pb.decoded = append(pb.decoded, decodedLeaf{block, after})
 	}
 	return nil
+}
+
+// takeLeaf returns the leaf that the decoder has reported for the block that it emits now, or 0.
+func (pb *pointBuilder) takeLeaf(block uint64) leaf.Leaf {
+	if len(pb.decoded) == 0 || pb.decoded[0].block != block {
+		return 0
+	}
+
+	l := pb.decoded[0].leaf
+	pb.decoded = pb.decoded[1:]
+	return l
 }
 
 // size implements codec.Target.Size.
@@ -233,6 +277,10 @@ func (pb *pointBuilder) emit(c codec.Chunk) error {
 		pb.fill(b, n == leaf.BlockSize)
 		copy(b.data[at:], data[:n])
 		b.class = max(b.class, c.Class)
+		b.leaf = pb.takeLeaf(uint64(off / leaf.BlockSize))
+		if n < leaf.BlockSize { // the decoder may have seen other bytes around the chunk
+			b.leaf = 0
+		}
 		off, data = off+int64(n), data[n:]
 	}
 
@@ -325,6 +373,7 @@ func (pb *pointBuilder) zeroPart(v *newVolume, off, end int64, class classify.Cl
 		}
 		if b.data != nil {
 			clear(b.data[at : at+n])
+			b.leaf = 0
 			b.class = max(b.class, class)
 		}
 		off += n

@@ -15,7 +15,7 @@ import (
 type poisonChange struct {
 	added, removed roaring64.Bitmap // block numbers
 	leaves         []leaf.Leaf      // of the added blocks
-	whole          leaf.Leaf        // of a block that is all poison; 0 until it is needed
+	whole          []leaf.Leaf      // of a block that is all poison; nil until it is needed
 }
 
 // notePoison is called when block i of v changes from the leaf before to the leaf after. data is
@@ -25,11 +25,11 @@ func (pb *pointBuilder) notePoison(v *newVolume, i uint64, before, after leaf.Le
 	if pb.s.Poisoned.Has(before) {
 		c.removed.Add(i)
 	}
-	if data == nil && after != 0 && c.whole == 0 {
-		c.whole = poison.BlockLeaf(v.id, leaf.Key{})
+	if data == nil && after != 0 && c.whole == nil {
+		c.whole = pb.s.Poisoned.WholeLeaves(v.id)
 	}
 
-	if _, n := poison.Find(v.id, data); n > 0 || after != 0 && after == c.whole {
+	if _, n := poison.Find(v.id, data); n > 0 || slices.Contains(c.whole, after) {
 		if c.added.Add(i); len(c.leaves) == 0 || c.leaves[len(c.leaves)-1] != after {
 			c.leaves = append(c.leaves, after)
 		}

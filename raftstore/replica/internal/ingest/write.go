@@ -140,7 +140,11 @@ func (pb *pointBuilder) change(v *newVolume, i uint64, b *newBlock, now *index.B
 	k := storepack.Block{Index: uint8(i % index.SlotBlocks), Class: b.class}
 	if b.data != nil {
 		data := b.data[:min(leaf.BlockSize, v.size-int64(i)*leaf.BlockSize)]
-		if k.Leaf = leaf.Of(data); k.Leaf != 0 {
+		k.Leaf = b.leaf
+		if k.Leaf == 0 {
+			k.Leaf = v.scheme.Of(int64(i), data)
+		}
+		if k.Leaf != 0 {
 			k.Data = data
 		}
 	}

@@ -82,11 +82,11 @@ func (p *Reader) Commit() *chain.Commit { return p.stored.Decoded }
 func (p *Reader) Volumes() []chain.VolumeState { return p.stored.Decoded.Volumes }
 
 func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
-	rec := p.stored.Find(v)
-	if rec == nil {
+	w := p.s.View(p.stored, v)
+	if w == nil {
 		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.stored.Point.Point)
 	}
-	return p.s.View(rec, p.stored.Number), nil
+	return w, nil
 }
 
 // in returns the view of a volume, after checking that the range lies within it.
@@ -152,27 +152,40 @@ func (p *Reader) read(w *store.View, b []byte, off int64) error {
 	return p.check()
 }
 
-// Leaves returns the leaves of count blocks of the volume, starting at first.
-func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	b, err := p.blocks(v, first, count)
+// Leaves returns the leaves that count blocks of the volume, starting at first, have in the given
+// scheme. Where the point has another scheme, it hashes the stored content, and reports damage as a
+// *target.MediumError.
+func (p *Reader) Leaves(
+	ctx context.Context, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int,
+) ([]leaf.Leaf, error) {
+	w, err := p.withBlocks(v, first, count)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]leaf.Leaf, count)
-	for i := range b {
-		out[i] = b[i].Leaf
+
+	leaves := make([]leaf.Leaf, count)
+	if err := w.WithSalvage(p.stored.Group, v).Leaves(ctx, scheme, first, leaves); err != nil {
+		return nil, fmt.Errorf("leaves of point %v: %w", p.Identity(), err)
 	}
-	return out, nil
+	return leaves, p.check()
 }
 
 // ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block
 // whose frame is damaged or missing.
-func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	blocks, err := p.blocks(v, first, count)
+func (p *Reader) ReadableLeaves(
+	ctx context.Context, v ident.VolumeID, scheme leaf.Scheme, first uint64, count int,
+) ([]leaf.Leaf, error) {
+	w, err := p.withBlocks(v, first, count)
 	if err != nil {
 		return nil, err
 	}
 
+	blocks := make([]index.Block, count)
+	if err := w.Blocks(first, blocks); err != nil {
+		return nil, fmt.Errorf("leaves of point %v: %w", p.Identity(), err)
+	}
+
+	differs := scheme.Differs(w.Scheme())
 	leaves := make([]leaf.Leaf, count)
 	for i := range blocks {
 		b := &blocks[i]
@@ -180,9 +193,12 @@ func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uin
 			continue
 		}
 
-		switch _, err := p.s.BlockData(b); {
+		number := int64(first) + int64(i)
+		switch data, err := p.s.BlockData(b); {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case err == nil && differs.Contains(number):
+			leaves[i] = scheme.Of(number, data)
 		case err == nil:
 			leaves[i] = b.Leaf
 		case store.IsDamage(err):
@@ -196,7 +212,8 @@ func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uin
 	return leaves, p.check()
 }
 
-func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block, error) {
+// withBlocks returns the view of a volume, after checking that it has the blocks.
+func (p *Reader) withBlocks(v ident.VolumeID, first uint64, count int) (*store.View, error) {
 	w, err := p.view(v)
 	if err != nil {
 		return nil, err
@@ -204,12 +221,7 @@ func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Bloc
 	if total := store.BlockCount(w.Size()); count < 0 || first > total || uint64(count) > total-first {
 		return nil, fmt.Errorf("%w: blocks %d+%d of %d", target.ErrOutOfRange, first, count, total)
 	}
-
-	out := make([]index.Block, count)
-	if err := w.Blocks(first, out); err != nil {
-		return nil, fmt.Errorf("leaves of point %v: %w", p.stored.Point.Point, err)
-	}
-	return out, p.check()
+	return w, nil
 }
 
 // Extents describes [off, off+n) of the volume as data and holes, in address order, covering the

@@ -177,7 +177,7 @@ func (d *digester) slot(m *index.Mover, frames *storepack.Reader, slot uint64, f
 
 // read returns the digest of a stored block, or the zero Digest if the block cannot be read.
 func (d *digester) read(frames *storepack.Reader, b *index.Block) index.Digest {
-	data, err := store.Content(b, func(ref storepack.Ref) (*storepack.Frame, error) {
+	data, err := d.s.Content(b, func(ref storepack.Ref) (*storepack.Frame, error) {
 		f, err := frames.Read(ref)
 		if err != nil {
 			d.s.DamagedPacks.Note(ref.Pack, err)

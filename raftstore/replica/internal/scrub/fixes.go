@@ -31,6 +31,7 @@ func (f fix) blockRange(slot uint64) target.Range {
 // group's work lock, and on a busy node each acquisition waits for the ingestion of a whole point.
 type fixBatch struct {
 	group   ident.GroupID
+	volume  ident.VolumeID
 	numbers []uint32                     // of the volume in the index, ascending
 	slots   map[uint64]map[index.Loc]fix // by slot and damaged location
 	bytes   int64                        // of content in slots
@@ -52,7 +53,7 @@ func (k *pass) newBatch(g ident.GroupID, v ident.VolumeID) (*fixBatch, error) {
 	}
 
 	slices.Sort(all[v])
-	return &fixBatch{group: g, numbers: all[v], slots: map[uint64]map[index.Loc]fix{}}, nil
+	return &fixBatch{group: g, volume: v, numbers: all[v], slots: map[uint64]map[index.Loc]fix{}}, nil
 }
 
 func (b *fixBatch) has(slot uint64, at index.Loc) bool {
@@ -67,7 +68,7 @@ func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
 // reading blocks, possibly from the bucket, does not delay new points.
 func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool) error {
 	return k.withMover(func(m *index.Mover) error {
-		fixes, err := k.fixes(m, b.numbers, slot, first, content, among)
+		fixes, err := k.fixes(m, b, slot, first, content, among)
 		if err != nil || len(fixes) == 0 {
 			return err
 		}
@@ -100,9 +101,11 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 
 // fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block
 // first.
-func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(*index.Block) bool) (map[index.Loc]fix, error) {
+func (k *pass) fixes(
+	m *index.Mover, batch *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool,
+) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
-	for _, volume := range slices.Backward(numbers) { // the oldest entry comes last
+	for _, volume := range slices.Backward(batch.numbers) { // the oldest entry comes last
 		entries, err := m.Entries(volume, slot)
 		if err != nil {
 			return nil, err
@@ -112,10 +115,19 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
 				b := &entries[e].Slot[i]
 				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
-				if b.IsZero() || !among(b) || leaf.Of(data) != b.Leaf {
+				if b.IsZero() || !among(b) || !k.s.Opt.LeafKeys.Verify(data, b.Leaf) {
 					continue
 				}
 				if _, err := k.read(b); !store.IsDamage(err) {
+					continue
+				}
+
+				// Content that has the leaf only under another function may be a forgery.
+				scheme, err := k.schemeOf(batch, volume, entries[e].Number)
+				if store.IgnoreNoPoint(err) != nil {
+					return nil, err
+				}
+				if err != nil || scheme.Of(int64(slot)*index.SlotBlocks+int64(i), data) != b.Leaf {
 					continue
 				}
 
@@ -141,6 +153,20 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 	}
 
 	return fixes, nil
+}
+
+// schemeOf returns the scheme of the entries that the point with the given number has written. A
+// conversion replaces an entry, so all points that see one agree on the function of its leaves.
+func (k *pass) schemeOf(b *fixBatch, volume uint32, number uint64) (leaf.Scheme, error) {
+	rec, err := k.s.Index.Points.Seeing(b.group, volume, number)
+	if err != nil {
+		return leaf.Scheme{}, err
+	}
+	p, err := store.NewPoint(rec)
+	if err != nil {
+		return leaf.Scheme{}, err
+	}
+	return p.Decoded.Schemes()[b.volume], nil
 }
 
 // commit stores the fixes of b, and returns the number of bytes repaired. It leaves b empty, also

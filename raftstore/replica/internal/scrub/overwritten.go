@@ -40,7 +40,12 @@ func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unu
 		return store.IgnoreNoPoint(err)
 	}
 
-	view, seen := s.s.View(p.Find(o.Volume), p.Number).ForManyCalls(), map[storepack.Ref]bool{}
+	stored, err := store.NewPoint(p)
+	if err != nil {
+		return err
+	}
+
+	view, seen := s.s.View(stored, o.Volume).ForManyCalls(), map[storepack.Ref]bool{}
 	var blocks index.Slot
 	var frames []storepack.Ref
 	for first, count := range slotParts(o.Blocks) {

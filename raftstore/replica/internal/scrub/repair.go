@@ -200,8 +200,16 @@ func (k *pass) addUnrepaired(d Damage, why error) {
 // fetch returns the suspect's blocks at the point p, as far as any source has them. The error says
 // why some are missing.
 func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) {
-	rec := p.Find(v.id)
-	if rec == nil {
+	rec, err := k.s.Index.Points.Point(v.group, p.Number) // p lacks its commit
+	if err != nil {
+		return nil, err
+	}
+	stored, err := store.NewPoint(rec)
+	if err != nil {
+		return nil, err
+	}
+	view := k.s.View(stored, v.id)
+	if view == nil {
 		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
 	}
 
@@ -210,7 +218,7 @@ func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) 
 		why = errLocked
 	}
 
-	content, complete, err := k.s.View(rec, p.Number).WithSalvage(v.group, v.id).WithReplicas(func(b []byte, off int64) bool {
+	content, complete, err := view.WithSalvage(v.group, v.id).WithReplicas(func(b []byte, off int64) bool {
 		if err := k.s.ReadPeer(k.ctx, p.Point, v.id, b, off); !errors.Is(err, store.ErrNoReplica) {
 			why = cmp.Or(err, fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(b), off))
 		}

@@ -341,7 +341,7 @@ func (k *pass) frame(ref storepack.Ref) error {
 var errHidden = errors.New("the frame is behind a destroyed header")
 
 // read reads a block, bypassing the cache.
-func (k *pass) read(b *index.Block) ([]byte, error) { return store.Content(b, k.readFrame) }
+func (k *pass) read(b *index.Block) ([]byte, error) { return k.s.Content(b, k.readFrame) }
 
 func (k *pass) readFrame(ref storepack.Ref) (*storepack.Frame, error) {
 	if err := k.unusable[ref.Pack]; err != nil {

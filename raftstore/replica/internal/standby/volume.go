@@ -53,7 +53,7 @@ func (v *volume) content(h *store.Point) *content {
 	return &content{
 		stored: h,
 		volume: *h.State(spec.Volume),
-		view:   v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls(),
+		view:   v.f.s.View(h, spec.Volume).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls(),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 type ReadFrame func(storepack.Ref) (*storepack.Frame, error)
 
 // BlockData returns the leaf.BlockSize bytes of a non-zero block. The caller must not modify them.
-func (s *Store) BlockData(k *index.Block) ([]byte, error) { return Content(k, s.readFrame) }
+func (s *Store) BlockData(k *index.Block) ([]byte, error) { return s.Content(k, s.readFrame) }
 
 // readFrame reads through the cache, and notes a damaged pack.
 func (s *Store) readFrame(ref storepack.Ref) (*storepack.Frame, error) {
@@ -23,13 +23,13 @@ func (s *Store) readFrame(ref storepack.Ref) (*storepack.Frame, error) {
 	return f, err
 }
 
-// Content is like Store.BlockData, but gets the block's frame, and that of its base, from read.
-func Content(k *index.Block, read ReadFrame) ([]byte, error) {
+// Content is like BlockData, but gets the block's frame, and that of its base, from read.
+func (s *Store) Content(k *index.Block, read ReadFrame) ([]byte, error) {
 	if !k.IsDelta() {
 		return storedBytes(k, read)
 	}
 	p := make([]byte, leaf.BlockSize)
-	return p, applyDelta(p, k, read, read)
+	return p, s.applyDelta(p, k, read, read)
 }
 
 // storedBytes returns the whole block or the delta at k.Loc, after checking that the frame has the
@@ -60,7 +60,7 @@ func readBase(at index.Loc, read ReadFrame) ([]byte, leaf.Leaf, error) {
 }
 
 // applyDelta fills p with a block that is stored as a delta.
-func applyDelta(p []byte, k *index.Block, deltas, bases ReadFrame) error {
+func (s *Store) applyDelta(p []byte, k *index.Block, deltas, bases ReadFrame) error {
 	delta, err := storedBytes(k, deltas)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func applyDelta(p []byte, k *index.Block, deltas, bases ReadFrame) error {
 	if err != nil {
 		return err
 	}
-	return storepack.ApplyDelta(p, base, delta, k.Leaf)
+	return storepack.ApplyDelta(p, base, delta, k.Leaf, s.Opt.LeafKeys)
 }
 
 // slotReader reads the blocks of one slot, and keeps the last frame of whole blocks.
@@ -92,9 +92,9 @@ func (r *slotReader) readFrame(ref storepack.Ref) (_ *storepack.Frame, err error
 // read fills p with the bytes of a block from offset from on.
 func (r *slotReader) read(k *index.Block, p []byte, from int) error {
 	if k.IsDelta() && len(p) == leaf.BlockSize {
-		return applyDelta(p, k, r.s.readFrame, r.readFrame)
+		return r.s.applyDelta(p, k, r.s.readFrame, r.readFrame)
 	}
-	data, err := Content(k, r.readFrame)
+	data, err := r.s.Content(k, r.readFrame)
 	if err == nil {
 		copy(p, data[from:])
 	}

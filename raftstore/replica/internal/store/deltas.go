@@ -85,7 +85,7 @@ func (d *DeltaWriter) keep(k Block, read ReadFrame) error {
 
 // convert adds a whole block as a delta, and returns the delta's size. It returns 0 if the block
 // must stay whole, or would gain too little.
-func (d *DeltaWriter) convert(k Block, data []byte, read ReadFrame) int {
+func (d *DeltaWriter) convert(k Block, data []byte, read ReadFrame, leafKeys *storepack.LeafKeys) int {
 	base := k.candidate
 	if next, isDelta := d.converted[base.Loc]; isDelta {
 		base = next
@@ -101,7 +101,7 @@ func (d *DeltaWriter) convert(k Block, data []byte, read ReadFrame) int {
 		return 0 // a scrub deals with the base
 	}
 
-	delta := storepack.EncodeDelta(content, data, k.Leaf, base.divisor())
+	delta := storepack.EncodeDelta(content, data, k.Leaf, leafKeys, base.divisor())
 	if delta == nil {
 		return 0
 	}
@@ -161,7 +161,7 @@ func (w *Writer) DeltaGain(blocks []Block) (bytes int64) {
 		if err != nil {
 			continue
 		}
-		if n := trial.convert(k, data, w.reader.Read); n > 0 {
+		if n := trial.convert(k, data, w.reader.Read, w.s.Opt.LeafKeys); n > 0 {
 			bytes += max(0, int64(k.Bytes)-int64(n))
 		}
 	}

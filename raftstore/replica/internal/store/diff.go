@@ -45,7 +45,8 @@ type Explanation struct {
 // stands for a volume of zeroes. It examines at most slotsMax slots, and reports in End how far it
 // got. The caller sets Since and Complete.
 //
-// Blocks that have equal leaves but are stored apart are read and compared.
+// Blocks that are stored apart are read and compared if their leaves are equal, or are of different
+// schemes.
 func Diff(ctx context.Context, from, to *View, off, end int64, limit, slotsMax int) (Explanation, error) {
 	e := differ{from: from, to: to, limit: limit, slotsMax: slotsMax, out: Explanation{End: end}}
 	err := e.run(ctx, off, end)
@@ -143,12 +144,11 @@ func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
 	}
 
 	e.cost++
-	colliding := e.colliding(slot, &before, &now)
+	changed := e.changed(slot, &before, &now)
 	for i := range now {
 		at := int64(slot)*index.SlotBytes + int64(i)*leaf.BlockSize
 		first, last := max(at, off), min(at+leaf.BlockSize, end)
-		differs := now[i].Leaf != before[i].Leaf || colliding&(1<<i) != 0
-		if differs && first < last {
+		if changed&(1<<i) != 0 && first < last {
 			e.add(Change{Off: first, Len: last - first, Class: now[i].Class, Zero: now[i].IsZero()})
 		}
 	}
@@ -159,42 +159,57 @@ func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
 // readCost is the cost of reading a slot at both points, relative to that of looking it up.
 const readCost = 64
 
-// colliding returns a bit for each block of a slot that has the same leaf at both points, but other
-// content. The leaves decide for damaged blocks, so that a repaired block does not count as changed.
-func (e *differ) colliding(slot uint64, before, now *index.Slot) uint16 {
-	suspects := now.Mask() &^ now.Shared(before)
+// changed returns a bit for each block of a slot whose content differs between the points. The
+// leaves decide for damaged blocks, so that a repaired block does not count as changed.
+func (e *differ) changed(slot uint64, before, now *index.Slot) uint16 {
+	var otherLeaf, converted uint16
 	for i := range now {
 		if now[i].Leaf != before[i].Leaf {
-			suspects &^= 1 << i
+			otherLeaf |= 1 << i
+		}
+		block := int64(slot)*index.SlotBlocks + int64(i)
+		if e.from != nil && e.from.scheme.KeyAt(block) != e.to.scheme.KeyAt(block) {
+			converted |= 1 << i
 		}
 	}
-	if suspects == 0 {
-		return 0
+
+	storedApart := now.Mask() & before.Mask() &^ now.Shared(before)
+	undecided := storedApart & (converted | ^otherLeaf)
+	if undecided == 0 {
+		return otherLeaf
 	}
 
+	otherBytes, err := e.compareBytes(slot)
+	if IsDamage(err) {
+		return otherLeaf
+	}
+	if err != nil { // a block that is listed in vain only costs time
+		return otherLeaf | undecided
+	}
+	return otherBytes
+}
+
+// compareBytes reads a slot at both points, and returns a bit for each block that differs.
+func (e *differ) compareBytes(slot uint64) (differing uint16, err error) {
 	e.cost += readCost
 	old, current := slotBuffers.Get().(*[index.SlotBytes]byte), slotBuffers.Get().(*[index.SlotBytes]byte)
 	defer slotBuffers.Put(old)
 	defer slotBuffers.Put(current)
 
-	err := e.from.ReadAt(old[:], int64(slot)*index.SlotBytes)
-	if err == nil {
-		err = e.to.ReadAt(current[:], int64(slot)*index.SlotBytes)
+	if err := e.from.ReadAt(old[:], int64(slot)*index.SlotBytes); err != nil {
+		return 0, err
 	}
-	if IsDamage(err) {
-		return 0
-	}
-	if err != nil { // a block that is listed in vain only costs time
-		return suspects
+	if err := e.to.ReadAt(current[:], int64(slot)*index.SlotBytes); err != nil {
+		return 0, err
 	}
 
-	for i := range now {
+	for i := range index.SlotBlocks {
 		at := i * leaf.BlockSize
-		if bytes.Equal(old[at:][:leaf.BlockSize], current[at:][:leaf.BlockSize]) {
-			suspects &^= 1 << i
+		if !bytes.Equal(old[at:][:leaf.BlockSize], current[at:][:leaf.BlockSize]) {
+			differing |= 1 << i
 		}
 	}
-	return suspects
+	return differing, nil
 }
 
 func (e *differ) add(c Change) {

@@ -7,5 +7,6 @@
 // names a frame, which is a compressed run of blocks in a store pack. A block is live while an
 // entry refers to it, and dead afterwards.
 //
-// A View may also read from a standby disk, whose blocks it verifies by their leaves. See Standby.
+// A View may also read from a standby disk, whose blocks it verifies by their keyed leaves. See
+// Standby.
 package store

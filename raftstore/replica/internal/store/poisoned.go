@@ -24,7 +24,7 @@ import (
 
 const (
 	poisonFile      = "poisoned.json"
-	poisonLeavesMax = 1 << 16 // whole blocks of poison have one leaf for each volume; only partly lost blocks add more
+	poisonLeavesMax = 1 << 16 // whole blocks of poison have one leaf for each volume and key; only partly lost blocks add more
 )
 
 // Poisoned knows which blocks of which points contain poison (see package poison), so that those
@@ -95,7 +95,7 @@ func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 	intact := err == nil
 	if !intact && (!errors.Is(err, fs.ErrNotExist) || s.Index.HasNumberedPoints()) { // the builds that number points also write the file
 		s.Opt.Logger.Warn("the list of lost blocks is missing or damaged; searching the whole index for them", "file", s.Path(poisonFile), "err", err)
-		if known, err = everyVolume(s.Index); err != nil {
+		if known, err = p.everyVolume(); err != nil {
 			return err
 		}
 	}
@@ -138,13 +138,23 @@ func (p *Poisoned) store(known *poisonedBlocks) error {
 }
 
 // everyVolume returns all volumes of the index, with the leaves of their whole blocks of poison.
-func everyVolume(db *index.DB) (*poisonedBlocks, error) {
+func (p *Poisoned) everyVolume() (*poisonedBlocks, error) {
 	all := new(poisonedBlocks)
-	err := db.Volumes.Names(func(_ ident.GroupID, v index.Volume) {
-		all.Volumes, all.Leaves = append(all.Volumes, v.ID.UUID), append(all.Leaves, poison.BlockLeaf(v.ID, leaf.Key{}))
+	err := p.s.Index.Volumes.Names(func(_ ident.GroupID, v index.Volume) {
+		all.Volumes = append(all.Volumes, v.ID.UUID)
+		all.Leaves = append(all.Leaves, p.WholeLeaves(v.ID)...)
 	})
 	slices.Sort(all.Leaves)
 	return all, err
+}
+
+// WholeLeaves returns the leaves that a block of v which is all poison can have on this node.
+func (p *Poisoned) WholeLeaves(v ident.VolumeID) []leaf.Leaf {
+	leaves := []leaf.Leaf{poison.BlockLeaf(v, leaf.Key{})}
+	for _, key := range p.s.Opt.LeafKeys.All() {
+		leaves = append(leaves, poison.BlockLeaf(v, key))
+	}
+	return leaves
 }
 
 // Has reports whether l is the leaf of a block with poison.
@@ -165,7 +175,7 @@ func (p *Poisoned) Add(v ident.VolumeID, leaves []leaf.Leaf) error {
 		now.Volumes = append(slices.Clone(now.Volumes), v.UUID)
 	}
 	if len(now.Leaves) >= poisonLeavesMax {
-		leaves = []leaf.Leaf{poison.BlockLeaf(v, leaf.Key{})}
+		leaves = p.WholeLeaves(v)
 	}
 
 	now.Leaves = slices.Compact(slices.Sorted(slices.Values(slices.Concat(now.Leaves, leaves))))

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -58,8 +59,8 @@ func (w *View) proven(read disk.Copy) disk.Copy {
 	}
 }
 
-// Locked reports whether a group has, or may have, a retention lock. A leaf can be forged, so it
-// does not prove that content which the source site has written later is that of a locked point.
+// Locked reports whether a group has, or may have, a retention lock. A gateway knows the leaf key
+// and can forge a leaf, so a leaf does not prove that later content is that of a locked point.
 func (s *Store) Locked(g ident.GroupID) bool { return s.Opt.Locked != nil && s.Opt.Locked(g) }
 
 // distrusts reports whether w needs more than a leaf to use a copy that the source site can change.
@@ -74,7 +75,8 @@ func (w *View) readNewestPoint(p []byte, off int64) bool {
 	if err != nil || newest.Number == w.number || newest.Find(w.copies.id) == nil {
 		return false
 	}
-	view := w.s.View(newest.Find(w.copies.id), newest.Number)
+	rec := newest.Find(w.copies.id)
+	view := &View{s: w.s, volume: rec.Number, number: newest.Number, size: rec.Size}
 	for block := range slices.Chunk(p, leaf.BlockSize) {
 		_, _ = view.read(block, off, readOptions{}) // the caller verifies each block
 		off += leaf.BlockSize
@@ -159,7 +161,7 @@ func (w *View) Salvage(first uint64, count int) (content []byte, complete bool, 
 
 		missing = slices.DeleteFunc(missing, func(i int) bool {
 			block := candidate[i*leaf.BlockSize:][:leaf.BlockSize]
-			good := leaf.Of(block) == blocks[i].Leaf
+			good := w.scheme.Of(int64(first)+int64(i), block) == blocks[i].Leaf
 			if good {
 				copy(content[i*leaf.BlockSize:], block)
 			}
@@ -194,7 +196,10 @@ func (w View) ForIngestion() *View {
 // salvage fills the part of p that lies in the slot at off, after a read has failed with cause. It
 // returns the length of that part, or 0 if it could not be filled.
 func (w *View) salvage(p []byte, off int64, cause error) int {
-	if w.copies == (volumeOf{}) || !IsDamage(cause) {
+	// A block without a keyed leaf has not been looked for on the standby disks yet.
+	unkeyed := w.standby != volumeOf{} && w.scheme.KeyAt((off+int64(len(p))-1)/leaf.BlockSize).IsZero()
+	unavailable := IsDamage(cause) || (unkeyed && errors.Is(cause, storepack.ErrUnreachable))
+	if w.copies == (volumeOf{}) || !unavailable {
 		return 0
 	}
 	at := int(off % index.SlotBytes)

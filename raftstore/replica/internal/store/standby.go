@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
 // Standby is a standby disk as an untrusted, uncompressed copy of a volume at a recent point.
@@ -72,7 +73,7 @@ func blocksOf(at, n int) span {
 type standbyPart struct {
 	disk Standby // nil if there is no such part
 	span
-	held uint16 // a bit for each block that the disk's point shares with the View
+	held uint16 // a bit for each block that the disk's point shares with the View, and that may be read there
 }
 
 // onStandby narrows want to the part that is worth reading from a standby disk, given the slot's
@@ -95,6 +96,7 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 		}
 		held = s.Shared(&onDisk)
 	}
+	held &^= w.onlyFromStore(slot, s)
 
 	// A frame that has to be read anyway can be decoded straight into the caller's buffer.
 	if want == (span{0, index.SlotBlocks}) && held != s.Mask() && inOneFrame(s) {
@@ -115,6 +117,20 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 	return standbyPart{d, want, held}
 }
 
+// onlyFromStore returns a bit for each block of a slot whose leaf is not keyed, and so cannot prove
+// that a standby disk has the right content. Ingestion must not wait for the bucket, and accepts
+// that risk there: the conversion later compares its result with the gateway's content.
+func (w *View) onlyFromStore(slot uint64, s *index.Slot) (mask uint16) {
+	for i := range s {
+		unkeyed := w.scheme.KeyAt(int64(slot)*index.SlotBlocks + int64(i)).IsZero()
+		accepted := w.ingests && storepack.IsShared(s[i].Loc.Pack)
+		if unkeyed && !accepted {
+			mask |= 1 << i
+		}
+	}
+	return mask
+}
+
 // inOneFrame reports whether one frame has all blocks of a slot.
 func inOneFrame(s *index.Slot) bool {
 	for i := range s {
@@ -130,7 +146,7 @@ var slotBuffers = sync.Pool{New: func() any { return new([index.SlotBytes]byte) 
 // peekSlot reads the blocks in part from its disk. p is the content of the slot s from the volume
 // offset off on, and may begin and end within blocks. peekSlot returns a bit for each block that
 // the disk should hold, and that matched its leaf. The other blocks in p are undefined.
-func peekSlot(s *index.Slot, part standbyPart, p []byte, off int64) (good uint16) {
+func (w *View) peekSlot(s *index.Slot, part standbyPart, p []byte, off int64) (good uint16) {
 	at, from, to := int(off%index.SlotBytes), part.first*leaf.BlockSize, part.end*leaf.BlockSize
 	var b []byte
 	if from >= at && to <= at+len(p) {
@@ -149,8 +165,9 @@ func peekSlot(s *index.Slot, part standbyPart, p []byte, off int64) (good uint16
 		return 0
 	}
 
+	first := (off - int64(at)) / leaf.BlockSize
 	for i := part.first; i < part.end; i, b = i+1, b[leaf.BlockSize:] {
-		if part.held&(1<<i) != 0 && leaf.Of(b[:leaf.BlockSize]) == s[i].Leaf {
+		if part.held&(1<<i) != 0 && w.scheme.Of(first+int64(i), b[:leaf.BlockSize]) == s[i].Leaf {
 			good |= 1 << i
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -26,6 +27,7 @@ type Options struct {
 	Dir          string
 	FS           vfs.FS
 	Keys         *keys.Ring
+	LeafKeys     *storepack.LeafKeys // shared with the wire packs; nil if the node is stopped
 	Logger       *slog.Logger
 	Nice         int
 	ReserveBytes int64
@@ -58,12 +60,13 @@ type Store struct {
 
 	referencesMu sync.Mutex // keeps the reference files and their recorded lengths consistent
 
-	Written   atomic.Int64          // bytes of frames written for new points since Open
-	Rewritten atomic.Int64          // bytes of frames written by compaction since Open
-	Searched  atomic.Int64          // entries that SearchEntries has read
-	used      sync.Once             // for MarkIndexUsed
-	damaged   atomic.Bool           // see NoteDamage
-	indexErr  atomic.Pointer[error] // see IndexErr
+	Written     atomic.Int64          // bytes of frames written for new points since Open
+	Rewritten   atomic.Int64          // bytes of frames written by compaction since Open
+	Searched    atomic.Int64          // entries that SearchEntries has read
+	indexedKeys sync.Map              // the set of leaf keys that AddLeafKey has recorded
+	used        sync.Once             // for MarkIndexUsed
+	damaged     atomic.Bool           // see NoteDamage
+	indexErr    atomic.Pointer[error] // see IndexErr
 
 	transferred atomic.Pointer[time.Time] // see NoteTransfer
 }
@@ -71,6 +74,10 @@ type Store struct {
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can
 // be built on it.
 func New(ctx context.Context, opt Options) *Store {
+	if opt.LeafKeys == nil {
+		opt.LeafKeys = new(storepack.LeafKeys)
+	}
+
 	s := &Store{Opt: opt, Ctx: ctx}
 	s.LostNotes = LostNotes{s: s, added: make(chan struct{}, 1), packs: map[uint32]uint32{}}
 	return s
@@ -99,6 +106,7 @@ func (s *Store) Open(remote storepack.Remote) error {
 		FS:           s.Opt.FS,
 		CacheBytes:   s.Opt.FrameCacheBytes,
 		Keys:         s.Opt.Keys,
+		LeafKeys:     s.Opt.LeafKeys,
 		ReserveBytes: s.Opt.ReserveBytes,
 		Logger:       s.Opt.Logger,
 		Remote:       remote,
@@ -121,6 +129,32 @@ func (s *Store) Open(remote storepack.Remote) error {
 		return errors.Join(err, s.PackStore.Close())
 	}
 
+	leafKeys, err := s.Index.LeafKeys()
+	if IsIndexDamage(err) {
+		err = s.indexDamage(err)
+	}
+	if err != nil {
+		return errors.Join(err, s.Close())
+	}
+	for _, key := range leafKeys {
+		s.Opt.LeafKeys.Add(key)
+	}
+
+	return nil
+}
+
+// AddLeafKey must precede the storing of leaves with the given key, which may be zero. On return,
+// the key is durable.
+func (s *Store) AddLeafKey(key leaf.Key) error {
+	if _, done := s.indexedKeys.Load(key); done || key.IsZero() {
+		return nil
+	}
+	if err := s.Index.AddLeafKey(key); err != nil {
+		return err
+	}
+
+	s.Opt.LeafKeys.Add(key)
+	s.indexedKeys.Store(key, nil)
 	return nil
 }
 

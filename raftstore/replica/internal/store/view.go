@@ -19,6 +19,7 @@ type View struct {
 	volume uint32
 	number uint64
 	size   int64 // size of the volume at the point, in bytes
+	scheme leaf.Scheme
 
 	standby volumeOf // the volume whose standby disks are read; zero if only the store is read
 	copies  volumeOf // the volume whose other copies stand in for damaged blocks; zero if damage is an error
@@ -28,14 +29,23 @@ type View struct {
 	ingests  bool      // the content only becomes part of a new point
 }
 
-// View returns the content of a volume at the point with the given number.
-func (s *Store) View(v *index.Volume, number uint64) *View {
-	return &View{s: s, volume: v.Number, number: number, size: v.Size}
+// View returns the content of the volume v at p, or nil if p lacks the volume.
+func (s *Store) View(p *Point, v ident.VolumeID) *View {
+	rec, state := p.Find(v), p.State(v)
+	if rec == nil || state == nil {
+		return nil
+	}
+	return &View{s: s, volume: rec.Number, number: p.Number, size: rec.Size, scheme: state.Scheme}
 }
 
-// WithStandby returns a View that reads each block from a standby disk of the volume v in the group
-// g if the disk has it, and from the store otherwise. That saves decompressing a frame. Such a View
-// does not notice damage to the blocks in the store.
+// ReadAt is View.ReadAt for a volume at the point with the given number, whose record may be gone.
+func (s *Store) ReadAt(v *index.Volume, number uint64, p []byte, off int64) error {
+	return (&View{s: s, volume: v.Number, number: number, size: v.Size}).ReadAt(p, off)
+}
+
+// WithStandby returns a View that reads each block with a keyed leaf from a standby disk of the
+// volume v in the group g if the disk has it, and from the store otherwise. That saves decompressing
+// a frame. Such a View does not notice damage to the blocks in the store.
 func (w View) WithStandby(g ident.GroupID, v ident.VolumeID) *View {
 	w.standby = volumeOf{g, v}
 	return w.WithSalvage(g, v)
@@ -69,6 +79,9 @@ func (w *View) withReader(mayReuse bool, f func(*index.Reader) error) (err error
 
 // Size returns the size of the volume at the point, in bytes.
 func (w *View) Size() int64 { return w.size }
+
+// Scheme returns the scheme of the leaves in the index.
+func (w *View) Scheme() leaf.Scheme { return w.scheme }
 
 // Volume returns the number of the volume in the index.
 func (w *View) Volume() uint32 { return w.volume }
@@ -169,7 +182,7 @@ func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) erro
 
 	want, good := blocksOf(at, len(p)), uint16(0)
 	if part := w.onStandby(r, slot, &s, written, want); part.disk != nil {
-		good = peekSlot(&s, part, p, off)
+		good = w.peekSlot(&s, part, p, off)
 	}
 
 	for i := want.first; i < want.end; i++ {

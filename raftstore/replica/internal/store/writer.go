@@ -101,7 +101,7 @@ func (w *Writer) addBlock(k Block) ([]byte, error) {
 		return nil, err
 	case p.Shared:
 		data = nil
-	case w.Deltas != nil && w.Deltas.convert(k, data, w.reader.Read) > 0:
+	case w.Deltas != nil && w.Deltas.convert(k, data, w.reader.Read, w.s.Opt.LeafKeys) > 0:
 		delete(w.byLoc, k.Loc) // no other block can share a delta
 		delete(w.byLeaf, k.Leaf)
 		return nil, nil
@@ -141,7 +141,7 @@ func (w *Writer) source(k *index.Block) ([]byte, error) {
 }
 
 func (w *Writer) read(k *index.Block, read ReadFrame) ([]byte, error) {
-	return Content(k, w.noting(read))
+	return w.s.Content(k, w.noting(read))
 }
 
 // noting returns a ReadFrame that remembers the frames for which read has failed.
