@@ -120,7 +120,9 @@ func TestUpgradeRepairsCollision(t *testing.T) {
 	spec.Binary = releasetest.Binary(t)
 	d := start(t, ctx, spec)
 
-	weirOf := func(args ...string) { run(t, ctx, append(append([]string{spec.Binary}, args...), "--data", spec.Data)...) }
+	weirOf := func(args ...string) {
+		run(t, ctx, append(append([]string{spec.Binary}, args...), "--data", spec.Data)...)
+	}
 	write := func(block []byte, snapshot string) {
 		c := dialNBD(t, d, "v")
 		if err := errors.Join(c.WriteAt(block, leaf.BlockSize, true), c.Close()); err != nil {
