@@ -270,7 +270,7 @@ func (c *converter) committed(e *intercept.Epoch, delta bool) {
 
 	switch p := c.piece; {
 	case p == nil:
-	case delta:
+	case delta && (p.parts == nil || e.Name() == ""): // a named epoch may have absorbed the one for the piece
 		p.noteWrites(e.Volumes())
 	default:
 		c.piece = nil

@@ -149,7 +149,10 @@ func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
 	}
 
 	volumes := s.currentVolumes()
-	s.converter.apply(ctx, volumes, ledger.Committed, ledger.States)
+	if h.epoch.Name() == "" { // a cutover holds writes until the nodes have ingested its named point
+		s.converter.apply(ctx, volumes, ledger.Committed, ledger.States)
+	}
+
 	h.delta = true
 	s.pack(ctx, h, s.packager, term, volumes, ledger.Committed, ledger.States)
 	return nil
