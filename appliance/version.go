@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/release"
 )
 
-// OldestRelease is the oldest release that can open the data of this build.
-const OldestRelease = daemon.OldestRelease
+// OldestRelease returns the oldest release that can open all of the given data directories.
+func OldestRelease(data ...string) string { return daemon.OldestRelease(data...) }
 
 // archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds
 // without a repository.

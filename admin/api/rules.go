@@ -19,6 +19,7 @@ const (
 	RuleScrambled          = "scrambled"
 	RuleDuplicateInitiator = "initiator_name"
 	RuleAccessUnconfirmed  = "access_unconfirmed"
+	RuleConversionWaits    = "conversion_waits"
 	RuleDiskFailed         = "disk_failed"
 	RuleProviders          = "provider_unreachable"
 	RuleGatewaySilent      = "gateway_silent"

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+)
 
 // Role is what one process does.
 type Role string
@@ -65,6 +69,8 @@ type Status struct {
 
 	OldestRelease string `json:"oldest_release,omitempty" doc:"the oldest release that can open the data directory"`
 
+	Conversion *Conversion `json:"conversion,omitempty" doc:"present while volumes of an earlier release lack keyed block hashes"`
+
 	Appliance bool `json:"appliance,omitempty" doc:"the daemon runs on the appliance image, and offers the calls below /system"`
 
 	Space []Space `json:"space,omitempty" doc:"the file systems to which this process writes"`
@@ -79,6 +85,21 @@ type Status struct {
 	Failbacks []FailbackRun `json:"failbacks,omitempty" doc:"the failbacks of VMs that are in progress"`
 
 	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`
+}
+
+// Conversion is the state of the conversion to keyed block hashes.
+type Conversion struct {
+	Volumes int    `json:"volumes" doc:"the number of volumes that are not converted yet"`
+	Waits   string `json:"waits,omitempty" doc:"why the conversion does not continue at present"`
+}
+
+// Text describes the conversion in one line.
+func (c Conversion) Text() string {
+	volumes := english.Plural(c.Volumes, "volume", "")
+	if c.Waits == "" {
+		return "converting " + volumes + " to keyed block hashes in the background"
+	}
+	return "the conversion of " + volumes + " to keyed block hashes waits: " + c.Waits
 }
 
 // ClusterTime returns the time from which a relative time of a recovery point counts. A daemon

@@ -218,6 +218,13 @@ var All = []Rule{
 		Runbook: "guide/upgrade.md#restrict-the-volumes-that-were-open",
 		About:   "a volume was open to everybody before the upgrade, and its access rule has not been narrowed or confirmed",
 	},
+	{
+		Name:    "conversion_waits",
+		Level:   "warning",
+		For:     7 * 24 * time.Hour,
+		Runbook: "guide/upgrade.md#wait-for-the-conversion",
+		About:   "the conversion of volumes to keyed block hashes cannot continue",
+	},
 	// A disk that cannot be opened when it is added is removed within seconds, and its command
 	// reports that.
 	{

@@ -38,6 +38,7 @@ type Options struct {
 func Examine(ctx context.Context, opt Options) []Finding {
 	var r report
 	r.kernel()
+	r.processor(hasAESInstructions())
 	r.limits()
 	r.modules()
 	r.ports(opt.Config)

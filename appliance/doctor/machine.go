@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/cpu"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/runfile"
@@ -41,6 +42,22 @@ func (r *report) kernel() {
 	}
 
 	r.add("kernel", Warning, "use Linux 5.4 or newer", "Linux %s is older than what Weir is tested with", release)
+}
+
+// hasAESInstructions reports whether the processor accelerates AES and carry-less multiplication,
+// which every block hash uses.
+func hasAESInstructions() bool {
+	x86 := cpu.X86.HasAES && cpu.X86.HasPCLMULQDQ
+	arm := cpu.ARM64.HasAES && cpu.ARM64.HasPMULL
+	return x86 || arm || cpu.PPC64.IsPOWER8 || cpu.S390X.HasGHASH
+}
+
+// processor reports only a processor that lacks those instructions.
+func (r *report) processor(accelerated bool) {
+	if !accelerated {
+		r.add("processor", Warning, "in a VM, choose a processor type with these instructions, such as that of the host",
+			"it has no instructions for AES and carry-less multiplication, so hashing blocks is many times slower")
+	}
 }
 
 func (r *report) limits() {

@@ -1,7 +1,6 @@
 package pair
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -41,6 +40,7 @@ type hello struct {
 	Version  string            `json:"version"`
 	Release  string            `json:"release,omitempty"` // the greeting of package release
 	Settings map[string]string `json:"settings"`
+	Settled  bool              `json:"settled,omitempty"` // the member stays at its release; absent before release 0.9.0
 }
 
 // report is the part of a member's condition that its partner shows or acts on.
@@ -127,8 +127,8 @@ func (c *session) post(event func()) {
 }
 
 // receive reads the control connection until the link breaks. It answers heartbeats itself, and
-// passes each status to received.
-func (c *session) receive(received func(vote.Status)) {
+// passes each hello to check, and each status to received.
+func (c *session) receive(check func(*hello) error, received func(vote.Status)) {
 	silence := time.AfterFunc(c.timeout, func() { c.fail(fmt.Errorf("no heartbeat for %v", c.timeout)) })
 	defer silence.Stop()
 
@@ -139,7 +139,7 @@ func (c *session) receive(received func(vote.Status)) {
 		}
 
 		if err == nil && m.Hello != nil {
-			err = release.Check("gateway "+m.Hello.Name, cmp.Or(m.Hello.Release, m.Hello.Version))
+			err = check(m.Hello)
 		}
 		if err != nil {
 			c.fail(err)
@@ -208,7 +208,7 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 	received := make(chan struct{})
 	s.tasks.Go(func() {
 		defer close(received)
-		c.receive(func(p vote.Status) { s.event(func(m *vote.Machine) vote.Step { return m.Receive(p) }) })
+		c.receive(s.checkHello, func(p vote.Status) { s.event(func(m *vote.Machine) vote.Step { return m.Receive(p) }) })
 	})
 
 	s.tasks.Go(func() { s.sendBeats(c) })
@@ -329,7 +329,13 @@ func (s *Supervisor) sendHellos(c *session) {
 	defer tick.Stop()
 
 	for {
-		own := &hello{Name: s.opt.Name, Version: s.opt.Version, Release: release.Greeting, Settings: s.opt.Settings()}
+		own := &hello{
+			Name:     s.opt.Name,
+			Version:  s.opt.Version,
+			Release:  release.Greeting,
+			Settings: s.opt.Settings(),
+			Settled:  s.settled(),
+		}
 		s.ownHello.Store(own)
 		c.send(message{Hello: own})
 		select {

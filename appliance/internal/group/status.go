@@ -13,9 +13,11 @@ import (
 	"github.com/weirstor/weir/appliance/internal/monitor/lag"
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // groupStatus is a snapshot of a group's state, so that a report describes one moment. It takes no
@@ -33,6 +35,28 @@ func (g *Group) status() *groupStatus {
 		st.shipped = g.Shipper.Status()
 	}
 	return st
+}
+
+// Conversion describes the group's conversion to keyed leaves. It is zero unless the group is being
+// replicated.
+func (g *Group) Conversion() (c api.Conversion) {
+	if g.Shipper == nil || g.Moved() {
+		return c
+	}
+	shipped := g.Shipper.Status()
+	if shipped.Term == 0 || shipped.State == replicate.Fenced {
+		return c
+	}
+
+	for _, v := range g.Path.Volumes() {
+		if !v.Scheme().Keyed() {
+			c.Volumes++
+		}
+	}
+	if c.Volumes > 0 && shipped.ConversionWaits != nil {
+		c.Waits = "group " + g.Name + ": " + shell.OneLine(shipped.ConversionWaits.Error())
+	}
+	return c
 }
 
 // Lag returns the present value of api.Group.LagSeconds.
@@ -287,7 +311,7 @@ func NewSelfReport(groups *Set) *SelfReport {
 // Request returns the status request for the next poll, with the lag of each group.
 func (r *SelfReport) Request() *rpc.StatusRequest {
 	entries := r.groups.All()
-	m := &rpc.GatewayReport{Complete: r.groups.knowsAllGroups()}
+	m := &rpc.GatewayReport{Complete: r.groups.knowsAllGroups(), Level: r.level()}
 	if len(entries) > 0 {
 		m.Policies = r.groups.policies()
 	}
@@ -319,6 +343,13 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	}
 
 	return &rpc.StatusRequest{Gateway: m}
+}
+
+// level returns the feature level that both gateways of a pair support for good.
+func (r *SelfReport) level() uint32 {
+	proc := r.groups.Proc
+	partnerMay := proc.PartnerMayGoBack != nil && proc.PartnerMayGoBack()
+	return members.ReportedLevel(proc.MayGoBack() || partnerMay)
 }
 
 // ReportShutdown notifies the cluster if an operator has stopped the gateway. It must be the last

@@ -263,7 +263,7 @@ func (s *Overview) gatherStatus() api.Status {
 		Alerts:        s.alerts.firing(),
 		Pair:          s.Pair(),
 		Appliance:     s.proc.OnAppliance(),
-		OldestRelease: daemon.OldestRelease,
+		OldestRelease: daemon.OldestRelease(s.proc.Config.Data),
 	}
 
 	if s.proc.Secondary != nil && st.Pair != nil && len(st.Pair.Members) > 0 { // it has started nothing but its admin port
@@ -310,6 +310,7 @@ func (s *Overview) gatherStatus() api.Status {
 		st.Volumes = describe.Volumes(seen)
 	}
 
+	st.Conversion = s.conversion(seen)
 	markReturning(st.Groups, st.Failbacks)
 	countStalled(st.Groups, disks)
 	useHomeNamesInGroups(s.proc.EventLog.HomeNames(), st.Groups)

@@ -93,6 +93,10 @@ func Evaluate(f *Facts) (out []Observation) {
 		see(api.RuleAccessUnconfirmed, volume, 1, h.Action, "%s", h.Reason)
 	}
 
+	if c := f.Status.Conversion; c != nil && c.Waits != "" { // nor does this
+		see(api.RuleConversionWaits, "cluster", 1, "remove the cause; the conversion then continues by itself", "%s", c.Text())
+	}
+
 	return slices.Concat(out, health, ObservePlans(&f.Status)) // a plan's alert explains no degraded health
 }
 

@@ -108,8 +108,17 @@ func bootPartition() (*slots.Boot, error) {
 		Cmdline: string(cmdline),
 		Keys:    updateKeys,
 		Run:     service.Run,
-		Oldest:  appliance.OldestRelease,
+		Oldest:  oldestRelease,
 	}, err
+}
+
+// oldestRelease returns the oldest release that can open the data of all configured roles.
+func oldestRelease() string {
+	var data []string
+	for _, r := range service.Configured() {
+		data = append(data, r.Data())
+	}
+	return appliance.OldestRelease(data...)
 }
 
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {

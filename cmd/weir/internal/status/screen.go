@@ -138,10 +138,19 @@ func statusSections(s api.Status, width int) []section {
 		volumeSection(s),
 		table(len(s.Disks), "weir disk list", func(p *output.Printer) { listDisks(p, s.Disks) }),
 		table(len(nodes), "weir cluster status", func(p *output.Printer) { render.Nodes(p, api.Cluster{Nodes: nodes}) }),
+		conversionSection(s),
 		versionSection(s),
 	}
 
 	return append(parts, fixed(adviceLines("next: ", nextAction(s), width)))
+}
+
+// conversionSection is not truncated, because the end of its line names the daemon to upgrade.
+func conversionSection(s api.Status) section {
+	if s.Conversion == nil {
+		return section{}
+	}
+	return section{lines: []string{s.Conversion.Text()}, whole: true, minLines: 1}
 }
 
 // versionSection says how far a rollback can go. It is left out if the screen is too small.
