@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -34,6 +35,23 @@ func TestStalledReplicas(t *testing.T) {
 		behind := strings.Join(r.StalledReplicas([]string{"a", "b"}), " ")
 		if r.Stalled().GetNumber() != c.stalled || r.Stuck().GetNumber() != c.stuck || behind != c.behind || r.Lost(9) != (c.stuck > 0) {
 			t.Errorf("%s: stalled %v, stuck %v, behind %q, lost %v", name, r.Stalled(), r.Stuck(), behind, r.Lost(9))
+		}
+	}
+}
+
+func TestLags(t *testing.T) {
+	group := ident.GroupID{UUID: ident.NewUUID()}
+	for m, want := range map[*peer.GroupReport]bool{
+		{WaitingMs: 500}:     false,
+		{WaitingMs: 60_000}:  true,
+		{Behind: 1}:          true,
+		{Stuck: []byte{1}}:   true,
+		{Stalled: []byte{1}}: true,
+		{Error: "no space"}:  true,
+	} {
+		m.Group = group.UUID[:]
+		if got := readReport(&peer.ReportReply{Groups: []*peer.GroupReport{m}}).Lags(group); got != want {
+			t.Errorf("%v: %v", m, got)
 		}
 	}
 }

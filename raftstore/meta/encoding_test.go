@@ -81,6 +81,7 @@ func samples() []Command {
 		&SetDefaults{Defaults{true, Rule{Last: 1, Daily: 7}, true, "/srv/standby", "p1"}}, &FollowDefault{groupID(1)},
 		&SetMinimumRetention{7, true}, &RecordRefusal{groupID(1), Refusal{"gw", "purge the group", 5}}, &ForceDeletePoints{DeletePoints{[]ident.Point{{Group: groupID(1), End: 3}}}},
 		&SetReplicas{3},
+		&SetLeafKey{testKey(1)},
 		&SetJournalRule{SetMinuteRule{SetRule{groupID(1), Rule{Last: 1, Minutely: 60}}}, 3600},
 		&SetJournalDefaults{SetDefaults{Defaults{HasRule: true, Rule: Rule{Last: 1}}}, 3600},
 		&InsertPoint{

@@ -114,6 +114,10 @@ func TestUpgradeKeepsOpenVolumes(t *testing.T) {
 
 	gateway := s.startGateway(old, "gw1", harness.HubAddress, "--volume", "web:4M")
 	weir(t, s.ctx, gateway, "snapshot", "create", "web@noon")
+
+	// The way back stays open only while a daemon has not been upgraded.
+	weir(t, s.ctx, s.startGateway(old, "gw2", "127.0.0.1", "--volume", "other:4M"), "wait", "other")
+
 	testenv.Eventually(t, "the node serves the snapshot", func() error {
 		_, err := s.node.Client.CreateClone(s.ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "test", Writable: true})
 		return err
@@ -173,6 +177,7 @@ func TestAnotherGatewayWidensNoAccess(t *testing.T) {
 	}
 
 	home := s.startGateway(old, "gw1", "127.0.0.1", "--volume", "upgraded/a:4M", "--volume", "old/b:4M")
+	weir(t, s.ctx, home, "wait", "b") // a new cluster refuses the old release if its first session is of this one
 	away := s.startGateway(weirBinary, "gw2", harness.HubAddress)
 	move := func(group, volume, refusal string) {
 		t.Helper()

@@ -1,22 +1,26 @@
 package system
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDowngrade goes back to the newest release, as upgrade.md describes, and then upgrades again.
+// TestDowngrade upgrades all daemons but one node, and goes back to the newest release, as upgrade.md
+// describes. It then upgrades all of them, which ends the way back.
 //
 //weir:extra
 func TestDowngrade(t *testing.T) {
@@ -25,26 +29,46 @@ func TestDowngrade(t *testing.T) {
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
 		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+version+`"`)
 		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+version)
+		s.awaitStatus(daemon, "waits: node "+lastNode+" has not completed its upgrade")
 	}
 
 	// The release must also start with the access rules as this build stores them at a node.
 	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8")
-	for _, node := range s.cluster.nodes {
+	for _, name := range nodeNames[:2] {
 		testenv.Eventually(t, "the node has stored the access rules", func() error {
-			_, err := os.Stat(filepath.Join(node.Data, "access", "rules.json.backup"))
+			_, err := os.Stat(filepath.Join(s.cluster.nodes[name].Data, "access", "rules.json.backup"))
 			return err
 		})
 	}
 
 	s.stop()
-	s.startWith(old)
+	s.startWith(old, old)
 	s.expectSnapshots("released", "upgraded")
 	s.work("downgraded")
 
 	s.stop()
-	s.startWith(weirBinary)
+	s.startWith(weirBinary, weirBinary)
+	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
+		s.awaitStatus(daemon, "going back to release "+release.FirstKeyed)
+		testenv.Until(t, "all volumes are converted", func() bool {
+			status, err := daemon.Client.Status(s.ctx)
+			return err == nil && status.Conversion == nil
+		})
+	}
 	s.work("again")
 	s.expectSnapshots("downgraded")
+}
+
+// lastNode is the node that is upgraded last.
+const lastNode = "p3"
+
+func (s *upgradedSite) awaitStatus(daemon *harness.Daemon, text string) {
+	testenv.Eventually(s.t, "the status says "+text, func() error {
+		if out := weir(s.t, s.ctx, daemon, "status"); !strings.Contains(out, text) {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 // upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have
@@ -64,7 +88,7 @@ type siteWrites struct {
 	vm     uint64
 }
 
-// startUpgradedSite uses a site with the binary old, and then with this build.
+// startUpgradedSite uses a site with the binary old, and then with this build except at lastNode.
 func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 8*time.Minute)
@@ -78,8 +102,7 @@ func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	s.work("released")
 
 	s.stop()
-	s.startWith(weirBinary)
-	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx) })
+	s.startWith(weirBinary, old)
 	s.work("upgraded")
 	return s
 }
@@ -91,11 +114,14 @@ func (s *upgradedSite) stop() {
 	}
 }
 
-func (s *upgradedSite) startWith(binary string) {
+func (s *upgradedSite) startWith(binary, atLastNode string) {
 	s.write(1)
 	written := time.Now()
 	for name, node := range s.cluster.nodes {
 		node.Binary = binary
+		if name == lastNode {
+			node.Binary = atLastNode
+		}
 		s.cluster.nodes[name] = start(s.t, s.ctx, node.Spec)
 	}
 

@@ -68,22 +68,23 @@ func rollingUpgrade(t *testing.T, old, gateway string) {
 		}
 	})
 
-	if err := c.checkLevel(t, ctx); err != nil {
-		t.Error(err)
+	want := uint32(meta.LevelKeyed)
+	if gateway == old {
+		want = meta.LevelJournal
 	}
+	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx, want) })
 }
 
-// checkLevel returns nil if the cluster has enabled the highest feature level that it enables
-// unasked.
-func (c *cluster) checkLevel(t *testing.T, ctx context.Context) error {
+// checkLevel returns nil if the cluster has enabled exactly the given feature level.
+func (c *cluster) checkLevel(t *testing.T, ctx context.Context, want uint32) error {
 	f, err := os.Open(filepath.Join(c.dir, c.leader(t, ctx), "provider", consensus.GroupNotes))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	s, err := meta.Restore(f)
-	if err == nil && s.Level() != meta.LevelJournal {
-		return fmt.Errorf("the cluster has feature level %d, want %d", s.Level(), meta.LevelJournal)
+	if err == nil && s.Level() != want {
+		return fmt.Errorf("the cluster has feature level %d, want %d", s.Level(), want)
 	}
 	return err
 }

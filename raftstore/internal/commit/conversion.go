@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// conversionFillMax is the percentage of a disk or a quota that a piece may fill. It leaves a
-	// margin to the 90 % at which the journal is shortened.
-	conversionFillMax = 80
+	// conversionFillMax is the percentage of a disk or a quota that a piece may fill. It is below
+	// the 90 % at which the journal is shortened.
+	conversionFillMax = 88
 
 	// failoverSettles is how long a group is not converted after its failover. A machine may stay at
 	// the standby site for good, so the conversion cannot wait for the failback.

@@ -1,0 +1,20 @@
+package commit
+
+import (
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/members"
+)
+
+func TestPieceMustLeaveSpaceOnANode(t *testing.T) {
+	for _, c := range []struct {
+		disk, free uint64
+		admitted   bool
+	}{{1000, 220, true}, {1000, 219, false}, {0, 0, true}} {
+		obstacle := nodeObstacle(members.Report{DiskBytes: c.disk, FreeBytes: c.free}, ident.GroupID{}, 100)
+		if (obstacle == "") != c.admitted {
+			t.Errorf("%d of %d bytes are free: %q", c.free, c.disk, obstacle)
+		}
+	}
+}
