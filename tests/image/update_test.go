@@ -81,11 +81,11 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 	})
 }
 
-// TestRollbackToTheRelease updates an appliance of the newest release, and returns to that release.
-// The volume must keep its data throughout.
+// TestNoRollbackAfterTheConversion updates an appliance of the newest release. Once the update has
+// passed its trial, the cluster creates its leaf key, and the appliance refuses to go back.
 //
 //weir:full-only
-func TestRollbackToTheRelease(t *testing.T) {
+func TestNoRollbackAfterTheConversion(t *testing.T) {
 	released := harness.NewestRelease().Version
 	inSite(t, (*site).prepareReleasedImage, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))
@@ -103,13 +103,24 @@ func TestRollbackToTheRelease(t *testing.T) {
 		a.sees(`previous version: ` + released + `\n(?s:.*)up: ok`)
 		s.onVolume(volume, checkData)
 
-		a.answers("weir>", "b")
-		a.answers(`\[yes/no\]`, "yes")
-		a.awaitBootFile("weir/boot.env", "current="+released+"\n")
+		a.awaitRefusedRollback()
 		a.cutPower()
 		a.powerOn()
 		s.onVolume(volume, checkData)
 	})
+}
+
+// awaitRefusedRollback asks for a rollback, and declines its confirmation until it is refused.
+func (a *appliance) awaitRefusedRollback() {
+	a.t.Helper()
+	for range 30 {
+		a.answers("weir>", "b")
+		if a.sees(`(cannot open the data|\[yes/no\][\s_]*$)`)[1] == "cannot open the data" {
+			return
+		}
+		a.answers(`\[yes/no\]`, "no")
+	}
+	a.t.Fatal("the rollback is not refused")
 }
 
 // awaitBootFile waits until a file on the boot partition contains text.
