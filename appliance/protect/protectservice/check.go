@@ -125,7 +125,7 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 
 // checkedWithKey reports whether a disk's volume is converted, and r has compared it by keyed hashes.
 func (m *machine) checkedWithKey(r *round, disk string) bool {
-	if m.path.LocalCopy() == intercept.HashesOnly {
+	if m.path.LocalCopy() != intercept.FullCopy {
 		return r.schemes[disk].Keyed()
 	}
 	return r.volumes[disk].Scheme().Keyed() && !r.unkeyed.Load()

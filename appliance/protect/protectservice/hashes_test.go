@@ -80,6 +80,7 @@ func (r *rig) convert() {
 	r.commitSchemes()
 }
 
+//weir:extra
 func TestCollidingBlocks(t *testing.T) {
 	cases{
 		"verify before the conversion": func(r *rig) {
