@@ -86,8 +86,14 @@ type site struct {
 
 func startSite(t *testing.T) *site {
 	binary, err := harness.Build(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startSiteOf(t, binary)
+}
+
+func startSiteOf(t *testing.T, binary string) *site {
 	s, node := &site{t: t, dir: t.TempDir(), binary: binary}, testenv.Address(t)
-	s.must(err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
 
