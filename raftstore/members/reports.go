@@ -52,6 +52,7 @@ type Report struct {
 	Stored                          map[ident.GroupID]uint64
 	DiskBytes, FreeBytes, PackBytes uint64
 	keepLastSet                     bool
+	BucketFails                     bool
 }
 
 // Last returns a node's latest report, or the zero Report if there is none.

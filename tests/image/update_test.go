@@ -1,12 +1,9 @@
 package image
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
@@ -121,16 +118,4 @@ func (a *appliance) awaitRefusedRollback() {
 		a.answers(`\[yes/no\]`, "no")
 	}
 	a.t.Fatal("the rollback is not refused")
-}
-
-// awaitBootFile waits until a file on the boot partition contains text.
-func (a *appliance) awaitBootFile(name, text string) {
-	a.t.Helper()
-	a.await(name+" is written", time.Second, func() error {
-		content, err := harness.Run(a.t.Context(), onBootPartition(a.file("system"), "mtype", "::"+name)...)
-		if err != nil || !strings.Contains(content, text) {
-			return errors.New("it lacks " + text)
-		}
-		return nil
-	})
 }

@@ -105,6 +105,8 @@ func nodeObstacle(r members.Report, group ident.GroupID, n uint64) string {
 	switch {
 	case r.Lags(group):
 		return "is behind with the group's recovery points"
+	case r.BucketFails: // a piece that needs the bucket would hold up the later points
+		return "cannot use the bucket"
 	case overfills(r.DiskBytes-min(r.FreeBytes, r.DiskBytes), n, r.DiskBytes):
 		return fmt.Sprintf("would be more than %d %% full", conversionFillMax)
 	}

@@ -18,3 +18,9 @@ func TestPieceMustLeaveSpaceOnANode(t *testing.T) {
 		}
 	}
 }
+
+func TestPieceWaitsForTheBucket(t *testing.T) {
+	if nodeObstacle(members.Report{BucketFails: true}, ident.GroupID{}, 100) == "" {
+		t.Error("a piece is admitted while a node cannot use the bucket")
+	}
+}
