@@ -20,7 +20,8 @@ import (
 // or its name ends in a dot.
 var replyFields = map[string]struct{ visible, hidden string }{
 	"Provider/Status": {
-		"defaults. cluster node leader leader_address applied_index edition changes level clock minimum_days nodes.name nodes.id nodes.address nodes.voter nodes.leader " +
+		"defaults. cluster node leader leader_address applied_index edition changes level leaf_key_obstacle clock minimum_days " +
+			"nodes.name nodes.id nodes.address nodes.voter nodes.leader " +
 			"nodes.reachable nodes.pack_bytes nodes.packs nodes.error nodes.disk_bytes nodes.free_bytes nodes.full nodes.bucket_error nodes.bucket_advice " +
 			"groups.group groups.name groups.head. groups.head_time groups.term groups.gateway groups.gateway_name groups.replicas groups.contact.state",
 		"hosts groups.machine nodes.shortfalls groups.number groups.keep_last groups.points groups.volumes groups.verified groups.ingest_error groups.quota_bytes " +
