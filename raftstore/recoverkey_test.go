@@ -21,6 +21,10 @@ func TestRecoveryKeepsTheLeafKey(t *testing.T) {
 			s.remove("n1/raft", "n1/replica/index", "n1/"+consensus.GroupNotes)
 			if withBucket {
 				s.remove("n1")
+			} else {
+				for i := range s.snapshots {
+					s.snapshots[i].name = "" // the packs do not have the names
+				}
 			}
 
 			_, err := s.recover(Force{})

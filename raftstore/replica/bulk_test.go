@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/durabletest"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
@@ -177,13 +179,15 @@ func (s *source) hasDeletedVolumeOf(p *sourcePoint) bool {
 	return present < len(p.content)
 }
 
-// TestBulkRandom mixes bulk packs with small changes, several volumes, growth, branches, forgotten
-// points, compaction, recompression and rebuilds of the index. Every retained point reads as the
-// source's, and the counts match the entries.
+// TestBulkRandom mixes bulk packs with small changes, several volumes, growth, conversions,
+// branches, forgotten points, compaction, recompression and rebuilds of the index. Every retained
+// point reads as the source's, and the counts match the entries.
 func TestBulkRandom(t *testing.T) {
 	seed := testenv.Seed(t)
-	src, _ := bulkSource(t, seed)
+	src, first := bulkSource(t, seed)
 	src.addVolume(1400 << 10)
+	first.scheme = leaf.Scheme{}
+	src.pieces = rand.New(rand.NewPCG(seed, 2))
 
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) { inHurry(o); o.builderBytes = []int64{1, 40 << 10, 8 << 20}[seed%3] })
 	var keep []*sourcePoint

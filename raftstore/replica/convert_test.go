@@ -271,6 +271,19 @@ func TestWrongReplicaCopiesFromAPeer(t *testing.T) {
 	}
 }
 
+// A copy fetches a block that the peer lists as changed, although its unkeyed leaf has not changed.
+func TestCopyFetchesACollidingBlock(t *testing.T) {
+	src, v := unconverted(t)
+	_, other := leaftest.Colliding(t)
+	v.write(collisionAt, other)
+	src.seal()
+
+	from := &listingPeer{countedPeer{peer: peer{having(t, src, src.points...)}}, 99}
+	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
+	n.keep(src, src.points...)
+	n.checkEach(src.points)
+}
+
 // resync seals a resync commit with the blocks for which base, which may have another scheme, does
 // not report the right leaves.
 func (s *source) resync(v *sourceVolume, base *Point) *sourcePoint {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -43,6 +44,10 @@ type comparison struct {
 	point ident.Point
 	since ident.Point // if not zero, the point of v.old, and only the ranges that the peer lists as changed since then are compared
 	log   *slog.Logger
+
+	// changed has the blocks without keyed leaves that the peer lists as changed. They are fetched
+	// even if their leaves are equal.
+	changed roaring64.Bitmap
 
 	ranges, runs pending // pending requests for leaves and for content
 }
@@ -202,8 +207,8 @@ func (c *comparison) convertLocal(first uint64, theirs []leaf.Leaf, done []bool,
 	return nil
 }
 
-// localLeaves returns this node's leaves, as if the volume had its new size. A leaf of another
-// scheme says nothing, and is returned as 0.
+// localLeaves returns this node's leaves, as if the volume had its new size. It returns 0 for a
+// leaf that cannot show whether the block equals the peer's.
 func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	v, out := c.v, make([]leaf.Leaf, n)
 	if v.old == nil {
@@ -222,7 +227,8 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	err := v.old.Blocks(first, known)
 	converted := v.converted()
 	for i := range known {
-		if !converted.Contains(int64(first) + int64(i)) {
+		block := first + uint64(i)
+		if !converted.Contains(int64(block)) && !c.changed.Contains(block) {
 			out[i] = known[i].Leaf
 		}
 	}

@@ -122,6 +122,10 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister, off, limit 
 			if ch.Off < at || ch.Len <= 0 || ch.Len > end-ch.Off {
 				return 0, fmt.Errorf("%w: change %d+%d, expected from %d up to %d", target.ErrOutOfRange, ch.Off, ch.Len, at, end)
 			}
+			if !ch.Zero {
+				unkeyed := max(ch.Off/leaf.BlockSize, c.v.scheme.Boundary)
+				c.changed.AddRange(uint64(unkeyed), store.BlockCount(ch.Off+ch.Len))
+			}
 			if err := c.add(ctx, ch.Off, ch.Len, ch.Zero); err != nil {
 				return 0, err
 			}
