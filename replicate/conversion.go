@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,14 +123,18 @@ func (c *converter) unfinished() bool {
 
 // step replaces the stale leaves, and offers the next piece if one is due. A volume whose leaves
 // cannot be replaced does not hold up the pieces.
-func (c *converter) step(ctx context.Context, term uint64) (err error) {
+func (c *converter) step(ctx context.Context, term uint64) error {
+	var rehashErr, pieceErr error
 	for _, v := range c.opt.Group.Volumes() {
-		err = errors.Join(err, v.Rehash(ctx))
+		if err := v.Rehash(ctx); err != nil {
+			rehashErr = err
+		}
 	}
-	if !c.unfinished() || time.Since(c.lastPiece) < c.interval {
-		return err
+
+	if c.unfinished() && time.Since(c.lastPiece) >= c.interval {
+		pieceErr = c.convert(ctx, term)
 	}
-	return errors.Join(err, c.convert(ctx, term))
+	return cmp.Or(pieceErr, rehashErr)
 }
 
 // convert gets the key if necessary, and offers one piece.
