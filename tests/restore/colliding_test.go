@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,8 +39,12 @@ func (s *site) exported(d *harness.Daemon, point string) (c disks) {
 
 // keyed reports whether all volumes of the newest point have keyed leaves.
 func (s *site) keyed() bool {
-	p, err := s.gateway.Client.Snapshot(s.t.Context(), "web", "latest")
-	return err == nil && !slices.ContainsFunc(p.Volumes, func(v api.SnapshotVolume) bool { return !v.Keyed })
+	var points []api.Snapshot
+	out, err := s.try(s.gateway, "snapshot", "list", "--group", "web", "--json")
+	if err != nil || json.Unmarshal([]byte(out), &points) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(points[0].Volumes, func(v api.SnapshotVolume) bool { return !v.Keyed })
 }
 
 func (s *site) restoreAndCompare(point string, want disks) {
