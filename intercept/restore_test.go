@@ -38,7 +38,7 @@ func filled(rng *rand.Rand, sizes ...int64) (Origin, [][]byte) {
 					block[j] = byte(rng.Uint32())
 				}
 			}
-			v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Of(block))
+			v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Key{}.Of(block))
 		}
 
 		o.Volumes, all = append(o.Volumes, v), append(all, b)

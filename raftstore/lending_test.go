@@ -12,7 +12,9 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/gatewaytest"
@@ -251,11 +253,8 @@ func TestGuessedContent(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 
-	leaves := make([]leaf.Leaf, lentBytes/leaf.BlockSize)
-	for i := range leaves {
-		leaves[i] = leaf.Of(secret[i*leaf.BlockSize:][:leaf.BlockSize])
-	}
-
+	key := consensus.View(c.nodes["n1"].raft, (*meta.State).LeafKey)
+	leaves := key.Scheme().Append(nil, 0, secret)
 	places := make([]pack.Location, len(leaves))
 	r := replicate.NewRemote(g.cl)
 	loan, err := r.Find(g.ctx(), g.group, g.term, leaves, places)

@@ -23,7 +23,7 @@ func (*memorySeed) Empty() bool { return false }
 
 func (s *memorySeed) Find(_ context.Context, q blockref.SeedQuery) (seed uint64, hits []int) {
 	for i, block := range q.Blocks {
-		if q.Gateway == "gw" && leaf.Of(s.content[block*leaf.BlockSize:][:leaf.BlockSize]) == q.Leaves[i] {
+		if q.Gateway == "gw" && q.Scheme.Of(int64(block), s.content[block*leaf.BlockSize:][:leaf.BlockSize]) == q.Leaves[i] {
 			hits = append(hits, i)
 		}
 	}
