@@ -152,7 +152,7 @@ func TestDefaultJournal(t *testing.T) {
 	}
 
 	testenv.Until(t, "the status has the journal", func() bool { return kept().GetJournalSince() == all[1].info.GetTime() })
-	if level := consensus.View(n.raft, (*meta.State).Level); level != meta.LevelJournal || kept().GetRule().GetJournalSeconds() != 24*3600 {
+	if level := consensus.View(n.raft, (*meta.State).Level); level < meta.LevelJournal || kept().GetRule().GetJournalSeconds() != 24*3600 {
 		t.Errorf("level %d, rule %v", level, kept().GetRule())
 	}
 

@@ -19,6 +19,7 @@ import (
 // callsWithoutEffectOnJournals are the calls of a gateway that change neither a journal nor
 // anything that its length depends on. They get only generated requests.
 var callsWithoutEffectOnJournals = strings.Fields(`
+	Provider/AdmitConversion
 	Provider/HavePacks Bulk/PutPack Lending/Find Lending/PutBorrowed Witness/Vote Points/Mend Signatures/SignBlocks
 	Provider/ChangeHost Provider/Points Provider/ReadPoint Provider/PointExtents Provider/Leaves Provider/WaitPoint
 	Provider/ExplainPoint Blocks/SumBlocks Blocks/CompareBlocks Blocks/ReadBlocks Blocks/ChangedBlocks Points/Together

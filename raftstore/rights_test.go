@@ -133,14 +133,15 @@ func (e *estate) requests() map[string]any {
 	group, term, point, volume := e.gw.group.UUID[:], e.gw.term, rpc.FromPoint(e.gw.head), e.gw.volume.UUID[:]
 	clone, disk := &rpc.FindCloneRequest{Name: "c"}, &rpc.VerifyDiskRequest{Id: e.id}
 	return map[string]any{
-		"Provider/OpenSession": e.take("gw"),
-		"Provider/HavePacks":   &rpc.HavePacksRequest{Group: group, Term: term},
-		"Provider/Commit":      &rpc.CommitRequest{Group: group, Term: term, Commit: e.gw.next("").Encode()},
-		"Bulk/PutPack":         &rpc.PutPackRequest{Group: e.gw.group, Term: term},
-		"Lending/Find":         &rpc.FindRequest{Group: group, Term: term},
-		"Lending/PutBorrowed":  &rpc.PutBorrowedRequest{Group: group, Term: term},
-		"Points/Mend":          &rpc.MendRequest{Group: group, Volume: volume},
-		"Provider/Points":      &rpc.PointsRequest{Group: group},
+		"Provider/OpenSession":     e.take("gw"),
+		"Provider/HavePacks":       &rpc.HavePacksRequest{Group: group, Term: term},
+		"Provider/Commit":          &rpc.CommitRequest{Group: group, Term: term, Commit: e.gw.next("").Encode()},
+		"Bulk/PutPack":             &rpc.PutPackRequest{Group: e.gw.group, Term: term},
+		"Lending/Find":             &rpc.FindRequest{Group: group, Term: term},
+		"Lending/PutBorrowed":      &rpc.PutBorrowedRequest{Group: group, Term: term},
+		"Points/Mend":              &rpc.MendRequest{Group: group, Volume: volume},
+		"Provider/Points":          &rpc.PointsRequest{Group: group},
+		"Provider/AdmitConversion": &rpc.AdmitConversionRequest{Group: group, Term: term},
 		"Signatures/SignBlocks": &rpc.SignBlocksRequest{
 			Point:  point,
 			Volume: volume,

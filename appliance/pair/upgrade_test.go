@@ -34,6 +34,7 @@ func TestPartnerMayGoBackUnlessItSaysOtherwise(t *testing.T) {
 	}
 
 	expect("single", false)
+	seen.state.Key = link.Key{1}
 	seen.state.Record.State, seen.state.Partner.ID = vote.Diverged, link.ID{1}
 	expect("unreachable", true)
 

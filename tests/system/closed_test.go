@@ -114,14 +114,13 @@ func TestUpgradeKeepsOpenVolumes(t *testing.T) {
 
 	gateway := s.startGateway(old, "gw1", harness.HubAddress, "--volume", "web:4M")
 	weir(t, s.ctx, gateway, "snapshot", "create", "web@noon")
-
-	// The way back stays open only while a daemon has not been upgraded.
-	weir(t, s.ctx, s.startGateway(old, "gw2", "127.0.0.1", "--volume", "other:4M"), "wait", "other")
-
 	testenv.Eventually(t, "the node serves the snapshot", func() error {
 		_, err := s.node.Client.CreateClone(s.ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "test", Writable: true})
 		return err
 	})
+
+	// The way back stays open only while a daemon has not been upgraded.
+	weir(t, s.ctx, s.startGateway(old, "gw2", "127.0.0.1", "--volume", "other:4M"), "wait", "other")
 
 	stillOpen := func() {
 		t.Helper()

@@ -29,8 +29,9 @@ func TestDowngrade(t *testing.T) {
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
 		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+version+`"`)
 		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+version)
-		s.awaitStatus(daemon, "waits: node "+lastNode+" has not completed its upgrade")
+		s.awaitStatus(daemon, "has not completed its upgrade")
 	}
+	s.awaitStatus(s.cluster.nodes[nodeNames[0]], "waits: node "+lastNode)
 
 	// The release must also start with the access rules as this build stores them at a node.
 	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8")

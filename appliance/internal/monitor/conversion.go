@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -11,6 +12,10 @@ import (
 // gateway counts its own volumes, and a node those of the cluster.
 func (s *Overview) conversion(seen *rpc.StatusReply) *api.Conversion {
 	all := api.Conversion{Waits: seen.GetLeafKeyObstacle()}
+	if all.Waits == "" && seen != nil && seen.GetLevel() < meta.LevelKeyed { // a node of an earlier release names no obstacle
+		all.Waits = "the cluster has not completed its upgrade"
+	}
+
 	if s.proc.HasGateway() {
 		for _, g := range s.groups.Serving() {
 			c := g.Conversion()

@@ -138,7 +138,7 @@ func showStatus(p *output.Printer, s api.Status) {
 
 	showStore(p, s.Store)
 	showSpace(p, s.Space)
-	for _, l := range versionSection(s).lines {
+	for _, l := range slices.Concat(conversionSection(s).lines, versionSection(s).lines) {
 		p.Line("  %s", l)
 	}
 
