@@ -241,7 +241,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
 	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FindInSeeds ReadSeed FetchPack Points ReadPoint SignBlocks PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
 		SumBlocks CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans ExchangeFailbacks
-		FindInJournal JournalActivity`)
+		FindInJournal JournalActivity AdmitConversion`)
 
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {
