@@ -35,6 +35,7 @@ type cutover struct {
 	g        *group.Group
 	to       *migrate.Clone // destination of an instant cutover; otherwise nil
 	handover bool           // the destination is another gateway
+	served   bool           // another gateway serves the destination's disks after the cutover
 	snapshot string         // name of the last point; if empty, the name has the current time
 	report   func(api.Progress)
 	sealed   bool           // Commit has sealed the group's last point
@@ -464,7 +465,8 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 		return err
 	}
 
-	if c.handover {
+	// No host may reach the old content once another gateway can offer the same identities.
+	if c.handover || c.served {
 		if err := c.g.MarkOutdated(); err != nil {
 			return err
 		}

@@ -17,9 +17,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Writes held by a cutover that has not reached its fence fail on shutdown, so that the frontends
-// can close.
-func TestHeldWritesEndAtStop(t *testing.T) {
+// newGroup returns a group with one volume, and without a cluster.
+func newGroup(t *testing.T) (*group.Group, *intercept.Volume) {
 	c := config.Default()
 	c.Data, c.LogBudget = t.TempDir(), 256<<20
 
@@ -37,13 +36,19 @@ func TestHeldWritesEndAtStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer g.Close()
+	t.Cleanup(func() { _ = g.Close() })
 
 	v, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return g, v
+}
 
+// Writes held by a cutover that has not reached its fence fail on shutdown, so that the frontends
+// can close.
+func TestHeldWritesEndAtStop(t *testing.T) {
+	g, v := newGroup(t)
 	g.Path.Hold()
 	x := &migration{g: g, m: &migrate.Migration{ID: "m", State: migrate.Fenced}}
 	written := make(chan error, 1)

@@ -102,12 +102,19 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 	if err != nil {
 		return err
 	}
+	return s.cutOverGroup(ctx, x, c)
+}
 
+func (s *PlanMover) cutOverGroup(ctx context.Context, x *migration, c *planmove.Cutover) error {
 	if !x.pastFence() {
 		if c.Interrupted {
 			return fmt.Errorf("%w: its gateway has restarted or lost its connection, and has rolled the cutover back", api.ErrUnavailable)
 		}
 		if err := s.checkSourceStops(x.g); err != nil {
+			return err
+		}
+	} else if c.Serve { // the fence may have been finished without this order, after a restart
+		if err := x.g.MarkOutdated(); err != nil {
 			return err
 		}
 	}
@@ -117,8 +124,13 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 		err = c.Reach(planmove.Verified, disks)
 	}
 	if err == nil && x.state() != migrate.Done {
-		err = x.cutOver(ctx, func(sys *cutover) migrate.System { return ordered{withoutStart{sys}, c, disks} }, func(api.Progress) {})
+		onOrder := func(sys *cutover) migrate.System {
+			sys.served = c.Serve
+			return ordered{withoutStart{sys}, c, disks}
+		}
+		err = x.cutOver(ctx, onOrder, func(api.Progress) {})
 	}
+
 	if errors.Is(err, migrate.ErrResume) {
 		err = fmt.Errorf("%w: %w", planmove.ErrLeftStopped, err)
 	}

@@ -31,6 +31,9 @@ type Cutover struct {
 	// Interrupted means that an earlier call of Participate has begun this cutover, so the node's
 	// record of it may be outdated.
 	Interrupted bool
+	// Serve means that another gateway will serve the volumes under the same identities, so they
+	// must be closed to hosts before the cutover ends.
+	Serve bool
 
 	cancel context.CancelCauseFunc
 	wake   chan<- struct{}
@@ -110,6 +113,7 @@ func Participate(ctx context.Context, exchange func(context.Context, Report) (Or
 		c := &Cutover{
 			Group:       group,
 			Interrupted: o.Recorded > Requested,
+			Serve:       o.Serve,
 			cancel:      cancel,
 			wake:        wake,
 			update:      Update{Stage: Accepted},

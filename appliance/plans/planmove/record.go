@@ -65,7 +65,8 @@ type Orders struct {
 // Order says how far a cutover may go.
 type Order struct {
 	Recorded Stage `json:"recorded"`
-	Until    Stage `json:"until"` // Requested: roll back
+	Until    Stage `json:"until"`           // Requested: roll back
+	Serve    bool  `json:"serve,omitempty"` // another gateway serves the volumes after the cutover
 }
 
 // Fail records why the machine cannot move, unless it has a reason already.
@@ -139,7 +140,7 @@ func (r *Record) waitsFor(behind func(Member) bool) bool {
 	return slices.ContainsFunc(r.Members, func(m Member) bool { return m.Error == "" && behind(m) })
 }
 
-// OrdersFor returns the orders of a gateway.
+// OrdersFor returns the orders of a gateway. The caller adds Order.Serve, which the plan decides.
 func (r *Record) OrdersFor(gateway string) Orders {
 	out := Orders{Attempt: r.Attempt, Groups: map[string]Order{}}
 	for _, m := range r.Members {

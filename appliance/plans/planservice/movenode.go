@@ -207,9 +207,21 @@ func (s *Service) exchangeMove(ctx context.Context, in *rpc.MovePlanRequest) ([]
 
 	var orders planmove.Orders
 	if r := cuttingOver(p); r != nil {
-		orders = r.Cutover.OrdersFor(in.GetGateway())
+		orders = r.moveOrders(in.GetGateway())
 	}
 	return json.Marshal(orders)
+}
+
+// moveOrders returns the orders of a gateway in the waiting move r.
+func (r *runRecord) moveOrders(gateway string) planmove.Orders {
+	orders := r.Cutover.OrdersFor(gateway)
+	for _, m := range r.Machines {
+		if order, ok := orders.Groups[m.GroupID]; ok {
+			order.Serve = m.Serve
+			orders.Groups[m.GroupID] = order
+		}
+	}
+	return orders
 }
 
 // watchMoves advances this node's moves when no gateway reports.

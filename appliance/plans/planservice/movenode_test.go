@@ -30,6 +30,11 @@ func (s *fakeSite) moveAtNode() error {
 
 // reportStage returns how far the cutover of g may go.
 func (s *fakeSite) reportStage(gateway string, g *rpc.GroupStatus, stage planmove.Stage) planmove.Stage {
+	return s.orderAfter(gateway, g, stage).Until
+}
+
+// orderAfter reports a stage of the cutover of g, and returns its order.
+func (s *fakeSite) orderAfter(gateway string, g *rpc.GroupStatus, stage planmove.Stage) planmove.Order {
 	id := describe.UUID(g.Group)
 	report, _ := json.Marshal(planmove.Report{Attempt: s.plan().runs[0].Cutover.Attempt, Groups: map[string]planmove.Update{id: {Stage: stage, Disks: []string{g.Name}}}})
 	reply, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
@@ -41,7 +46,7 @@ func (s *fakeSite) reportStage(gateway string, g *rpc.GroupStatus, stage planmov
 	s.must(err)
 	var orders planmove.Orders
 	s.must(json.Unmarshal(reply.Orders, &orders))
-	return orders.Groups[id].Until
+	return orders.Groups[id]
 }
 
 func (s *fakeSite) expectOnlyDBToStart(reason string) {
@@ -92,6 +97,19 @@ func TestMoveAtNode(t *testing.T) {
 		s.db.Contact.State, s.disks = api.GatewayMoved, s.disks[1:]
 		time.Sleep(2 * time.Minute)
 		s.expectOnlyDBToStart("does not show")
+	})
+}
+
+// A gateway learns which of its groups another gateway will serve, so that it closes them to hosts.
+func TestOrdersNameServedGroups(t *testing.T) {
+	scenario(t, "volumes and a machine", func(s *fakeSite) {
+		s.must(s.set("shop", "name: shop\non: kvm1\nsteps: [[{group: gw/db, serve: true}, {group: gw/web}]]"))
+		s.beginMove()
+
+		db, web := s.orderAfter("gw", s.db, planmove.Accepted), s.orderAfter("gw", s.web, planmove.Accepted)
+		if !db.Serve || web.Serve {
+			s.t.Errorf("the order for the served group is %+v, and that for the machine %+v", db, web)
+		}
 	})
 }
 
