@@ -191,12 +191,13 @@ func TestSourceOfAHandoverIsClosed(t *testing.T) {
 	s.expectClosed(home)
 }
 
-// expectClosed checks that a new initiator cannot log in at an iSCSI URI.
+// expectClosed checks that a new initiator cannot log in at an iSCSI URI. A failure ends the test,
+// because a later failback would wait for that session and hide the cause.
 func (s *sites) expectClosed(uri string) {
 	s.Helper()
 	var refusal *initiator.LoginError
 	if _, err := s.login(uri, "b"); !errors.As(err, &refusal) {
-		s.Errorf("the login of a new initiator: %v", err)
+		s.Fatalf("the login of a new initiator was not refused: %v", err)
 	}
 }
 
