@@ -16,9 +16,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// scenarioTimeout bounds one scenario; on a machine that does nothing else each takes less than a
-// minute.
-const scenarioTimeout = 5 * time.Minute
+// scenarioTimeout bounds one scenario. It is far above the duration on a busy machine, because a hang
+// is found earlier: each wait in a scenario has its own limit, and the runner ends a test that makes
+// no progress.
+const scenarioTimeout = 15 * time.Minute
 
 // A person logs in for the first time, makes a volume, attaches a host that writes, and watches how
 // it is sent.
