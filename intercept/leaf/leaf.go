@@ -20,9 +20,6 @@ var ZeroPage [BlockSize]byte
 // Leaf is the hash of one block. Leaf 0 stands for a block that is all zero, of any length.
 type Leaf uint64
 
-// Of is Key{}.Of. TRANSITION: it is deleted once every caller passes its scheme.
-func Of(b []byte) Leaf { return Key{}.Of(b) }
-
 // IsZero reports whether b, of any length, holds only zeroes.
 func IsZero(b []byte) bool {
 	for len(b) > BlockSize {
