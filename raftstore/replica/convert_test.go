@@ -510,3 +510,17 @@ func TestKeySurvivesInTheBucket(t *testing.T) {
 	p.remake(n, src, true)
 	n.check(last)
 }
+
+// After a revert to an unconverted point, the gateway asks for that point's blocks with keyed leaves.
+func TestKeyedQueryFindsUnconvertedBlocks(t *testing.T) {
+	src, v := unconverted(t)
+	n, p := having(t, src, src.points...), src.points[0]
+	_, other := leaftest.Colliding(t)
+
+	blocks := []uint64{0, collisionAt / leaf.BlockSize}
+	leaves := []leaf.Leaf{testKey.Of(v.content[:leaf.BlockSize]), testKey.Of(other)}
+	found, err := n.NewBlockFinder().FindAt(p.point.Group, p.entry.Number, testKey.Scheme(), blocks, leaves)
+	if err != nil || found[0].IsZero() || !found[1].IsZero() {
+		t.Errorf("found %+v, %v; want only the first block", found, err)
+	}
+}

@@ -185,6 +185,10 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if err != nil {
 		return nil, err
 	}
+	scheme, err := rpc.ToScheme(r.GetScheme())
+	if err != nil {
+		return nil, err
+	}
 	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
 	}
@@ -201,7 +205,7 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 
 	reply, places := &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm())}, make([]pack.Location, len(leaves))
 	if r.GetPoint() != 0 {
-		places, err = lender.FindAt(group, r.GetPoint(), blocks, leaves)
+		places, err = lender.FindAt(group, r.GetPoint(), scheme, blocks, leaves)
 	} else {
 		reply.Seeded = len(r.GetVolume()) > 0 && s.SeedService.find(ctx, r, blocks, places)
 		err = findRest(ctx, lender, group, groups, leaves, places)
