@@ -219,7 +219,7 @@ func TestLifeOfAServerToken(t *testing.T) {
 	}
 
 	_, err = client.Do(ctx, agent, calls.WriteRound, write)
-	if f.mu.Lock(); err != nil || !bytes.Equal(f.written, append([]byte("{db 1 sda false} 512 "), write.Body...)) {
+	if f.mu.Lock(); err != nil || !bytes.Equal(f.written, append([]byte("{db 1 sda false false} 512 "), write.Body...)) {
 		t.Errorf("the largest write: %v, %.40q", err, f.written)
 	}
 	f.mu.Unlock()
