@@ -138,6 +138,7 @@ func readReport(r *peer.ReportReply) Report {
 		FreeBytes:   r.GetFreeBytes(),
 		PackBytes:   r.GetPackBytes(),
 		keepLastSet: r.GetKeepLastSet(),
+		Full:        r.GetFull(),
 		BucketFails: r.GetBucketError() != "",
 		groups:      byGroup(r),
 	}

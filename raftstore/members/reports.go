@@ -52,6 +52,7 @@ type Report struct {
 	Stored                          map[ident.GroupID]uint64
 	DiskBytes, FreeBytes, PackBytes uint64
 	keepLastSet                     bool
+	Full                            bool // the node refuses packs for lack of space
 	BucketFails                     bool
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -102,6 +103,7 @@ func (s *SessionService) capacityObstacle(st *meta.State, g meta.Group, n uint64
 }
 
 func nodeObstacle(r members.Report, group ident.GroupID, n uint64) string {
+	reserved := uint64(reserve.Space{Size: int64(r.DiskBytes)}.Reserve())
 	switch {
 	case r.Lags(group):
 		return "is behind with the group's recovery points"
@@ -109,6 +111,8 @@ func nodeObstacle(r members.Report, group ident.GroupID, n uint64) string {
 		return "cannot use the bucket"
 	case overfills(r.DiskBytes-min(r.FreeBytes, r.DiskBytes), n, r.DiskBytes):
 		return fmt.Sprintf("would be more than %d %% full", conversionFillMax)
+	case r.Full || (r.DiskBytes > 0 && r.FreeBytes < reserved+n): // a small disk reaches its reserve first
+		return "has too little free space"
 	}
 	return ""
 }
