@@ -83,6 +83,8 @@ func newConverter(opt *Options) *converter {
 
 // run works for one session, until ctx ends.
 func (c *converter) run(ctx context.Context, term uint64) {
+	defer c.setObstacle(nil) // the next session may have another
+
 	var pause time.Duration
 	for ctx.Err() == nil {
 		err := c.step(ctx, term)
@@ -90,10 +92,7 @@ func (c *converter) run(ctx context.Context, term uint64) {
 			return
 		}
 
-		c.mu.Lock()
-		c.waiting = err
-		c.mu.Unlock()
-
+		c.setObstacle(err)
 		if err != nil {
 			pause = c.retry.Next(pause)
 			_ = backoff.Sleep(ctx, pause) // the loop checks ctx
@@ -184,13 +183,13 @@ func (c *converter) admit(ctx context.Context, term uint64, n int64) error {
 	case refusal != "":
 		return errors.New(refusal)
 	case key.IsZero():
-		return errors.New("the cluster has no leaf key yet")
+		return errors.New("the cluster has not yet seen that every daemon is upgraded")
 	}
 	return nil
 }
 
 // errPieceUnused means that a piece was given up before an epoch could carry it.
-var errPieceUnused = errors.New("the group has had no recovery point that could carry the next piece")
+var errPieceUnused = errors.New("the group has not made its next recovery point yet")
 
 // offer prepares a piece, and waits until an epoch has taken it.
 func (c *converter) offer(ctx context.Context) error {
@@ -288,6 +287,12 @@ func (c *converter) signal() {
 	case c.wake <- struct{}{}:
 	default:
 	}
+}
+
+func (c *converter) setObstacle(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting = err
 }
 
 // obstacle returns why the conversion waits, or nil.

@@ -135,7 +135,7 @@ func (p *piece) apply(ctx context.Context, opt *Options, volumes []intercept.Epo
 }
 
 // errPieceOutgrown means that a piece was given up because hosts have written too much into it.
-var errPieceOutgrown = errors.New("hosts have written more than one piece of data while the piece was read")
+var errPieceOutgrown = errors.New("hosts are writing more data than one step can convert")
 
 // stateChange returns the amount by which part changes the state hash at the point that r reads.
 func (p *piece) stateChange(ctx context.Context, part *piecePart, r *pieceReader) (sum leaf.State, err error) {

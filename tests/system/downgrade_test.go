@@ -28,7 +28,7 @@ func TestDowngrade(t *testing.T) {
 	s := startUpgradedSite(t, old)
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
 		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+version+`"`)
-		wants(t, weir(t, s.ctx, daemon, "status"), "going back to release "+version)
+		wants(t, weir(t, s.ctx, daemon, "status"), "the data needs release "+version)
 		s.awaitStatus(daemon, "has not completed its upgrade")
 	}
 	s.awaitStatus(s.cluster.nodes[nodeNames[0]], "waits: node "+lastNode)
@@ -50,7 +50,7 @@ func TestDowngrade(t *testing.T) {
 	s.stop()
 	s.startWith(weirBinary, weirBinary)
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
-		s.awaitStatus(daemon, "going back to release "+release.FirstKeyed)
+		s.awaitStatus(daemon, "the data needs release "+release.FirstKeyed)
 		testenv.Until(t, "all volumes are converted", func() bool {
 			status, err := daemon.Client.Status(s.ctx)
 			return err == nil && status.Conversion == nil

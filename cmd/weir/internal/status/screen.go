@@ -158,7 +158,7 @@ func versionSection(s api.Status) section {
 	if s.OldestRelease == "" {
 		return section{}
 	}
-	return section{lines: []string{fmt.Sprintf("version %s; the data allows going back to release %s", s.Version, s.OldestRelease)}}
+	return section{lines: []string{fmt.Sprintf("version %s; the data needs release %s or later", s.Version, s.OldestRelease)}}
 }
 
 // deletedSection lists the deleted volumes that still take space at the provider. groupSection does
