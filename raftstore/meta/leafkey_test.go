@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -140,6 +141,20 @@ func TestConversionDoesNotDisplaceHistory(t *testing.T) {
 				t.Errorf("kept the points %v", pointNumbers(kept))
 			}
 		})
+	}
+}
+
+// An idle group is failed over at a point that has only a piece, and its failback needs that point.
+func TestConvertingPointOfAFailoverIsKept(t *testing.T) {
+	key := testKey(1)
+	c := upgraded(t, Rule{Last: 5})
+	c.must(&SetLeafKey{key})
+	first, failover := c.commitIn(leaf.Scheme{}, 1), c.commitIn(key.Scheme())
+
+	c.tl = ident.Timeline{UUID: ident.NewUUID()}
+	want := []Entry{first, failover, c.commitIn(key.Scheme(), 2)}
+	if got := c.thinned(); !slices.Equal(got, want) {
+		t.Errorf("kept the points %v, want %v", pointNumbers(got), pointNumbers(want))
 	}
 }
 

@@ -70,6 +70,7 @@ func (e Entry) Commit() (*chain.Commit, error) { return chain.DecodeCommit([]byt
 func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 	onlyConverts := ps.onlyConverts(c)
 	if ps.timeline(c.Timeline) < 0 {
+		ps.keepConvertingHead()
 		closed := append([]timeline(nil), ps.timelines...)
 		if n := len(closed); n > 0 {
 			closed[n-1].end = ps.head.End

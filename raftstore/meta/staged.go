@@ -20,6 +20,15 @@ func hasStagingVolume(c *chain.Commit) bool {
 // noteStaged records the newest point as staged.
 func (ps *Points) noteStaged(number uint64) { ps.staged = append(slices.Clip(ps.staged), number) }
 
+// keepConvertingHead makes the head an ordinary point if it only converts leaves. It is for the end
+// of a timeline, because a failback compares the former gateway's volumes with that point.
+func (ps *Points) keepConvertingHead() {
+	head := ps.Head()
+	if c, err := head.Commit(); err == nil && !hasStagingVolume(c) {
+		ps.forgetStaged(head.Number)
+	}
+}
+
 // noteIfStoredAsStaged calls noteStaged for a point from a snapshot, if it is staged. Decoding every
 // point would slow down the loading, so it misses the rare delta in which no staging volume has
 // changed, and a point that only converts leaves. Such a point then expires like any other.
