@@ -97,18 +97,34 @@ func (g *Group) SetLeafKey(key leaf.Key) error {
 	g.catalog.changing.Lock()
 	defer g.catalog.changing.Unlock()
 
+	// A group without content would have to fetch stale leaves from the provider. Its first round
+	// usually begins before its first session, but has not reached the tables, which then stay exact.
+	lacksContent := g.dir.lacksContent()
+	if lacksContent {
+		g.destager.working.Lock()
+		defer g.destager.working.Unlock()
+	}
+
 	return g.ledger.update(func(s *checkpoint.State) {
 		next := checkpoint.NewHashings(key)
 		for _, b := range g.bases.all() {
 			h := s.Hashings.Of(b.number)
 			_, listed := s.States[b.id]
 			if _, staged := s.States[b.id.Staging()]; !listed && !staged {
-				h = h.With(key.Scheme())
+				if h = h.With(key.Scheme()); lacksContent && b.hasNoLeaves() {
+					h = h.RehashedTo(leaf.AllBlocks)
+				}
 			}
 			next = next.With(b.number, h)
 		}
 		s.Hashings = next
 	})
+}
+
+// hasNoLeaves reports whether b's table is readable, and has no entry that depends on the scheme.
+func (b *base) hasNoLeaves() bool {
+	first, err := b.leaves.Find(0, leaf.AllBlocks, hashesData)
+	return err == nil && first == leaf.AllBlocks
 }
 
 // withSchemes returns hs after a commit that has the given schemes.

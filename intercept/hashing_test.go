@@ -116,3 +116,20 @@ func TestConversionSurvivesPowerLoss(t *testing.T) {
 		}
 	}
 }
+
+// The first round of a VM begins before its group has the key.
+func TestFirstRoundWithoutCopyHasNoStaleLeaves(t *testing.T) {
+	g, err := Create(scenarioDir, (&scenario{}).options(vfstest.NewMem(1)))
+	noError(t, err)
+	defer g.Close()
+
+	noError(t, g.SetLocalCopy(HashesOnly))
+	v, err := g.CreateVolume(VolumeSpec{Name: "v", Size: leaf.BlockSize})
+	noError(t, err)
+	noError(t, v.WriteAt(fill(1, leaf.BlockSize), 0, false))
+	noError(t, g.SetLeafKey(leaf.NewKey()))
+
+	if !v.Scheme().Keyed() || v.LeavesLost() {
+		t.Errorf("the volume has leaves with %s, and needs the provider's: %v", v.Scheme(), v.LeavesLost())
+	}
+}
