@@ -126,7 +126,12 @@ func (s *site) startWithoutResuming() {
 // images.
 func (s *site) wantHashes(snapshot string, want [2]string) {
 	s.t.Helper()
-	s.wantNewest(snapshot)
+	s.awaitEnd()
+
+	// The state hash of a released snapshot is unkeyed, so only the content can be compared.
+	if got := s.exported(s.gateway, "latest").hashes(); got != want {
+		s.t.Fatalf("after the restore to %s, the newest point has the hashes %s, want %s", snapshot, got, want)
+	}
 	if got := s.content("web").hashes(); got != want {
 		s.t.Fatalf("after the restore to %s, the disks have the hashes %s, want %s", snapshot, got, want)
 	}
