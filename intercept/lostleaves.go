@@ -49,10 +49,10 @@ func (b *base) replaceLostLeaves(dir *groupDir) error {
 }
 
 // LeavesLost reports whether the volume is known to need RestoreLeaves.
-func (v *Volume) LeavesLost() bool { return v.base.leavesLost.Load() || v.needsProviderLeaves() }
+func (v *Volume) LeavesLost() bool { return v.base.leavesLost.Load() || v.NeedsProviderLeaves() }
 
-// needsProviderLeaves reports whether the volume has stale leaves that it cannot compute again.
-func (v *Volume) needsProviderLeaves() bool {
+// NeedsProviderLeaves reports whether the volume has stale leaves that it cannot compute again.
+func (v *Volume) NeedsProviderLeaves() bool {
 	return v.group.dir.lacksContent() && !v.base.hashing().Stale.Empty()
 }
 
@@ -85,6 +85,10 @@ func (v *Volume) replaceLeaves(point ident.Point, scheme leaf.Scheme, blocks lea
 	for first := blocks.From; ; first += batch {
 		var err error
 		if first, err = v.base.leaves.Find(first, blocks.To, outdated); err != nil || first >= blocks.To {
+			return err
+		}
+
+		if err := v.storeFetched(point, scheme, nil, first, outdated); err != nil { // a busy volume need not fetch
 			return err
 		}
 

@@ -34,7 +34,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 		return fmt.Errorf("volume %q: %w", v.name, ErrRoundOpen)
 	}
 
-	if v.needsProviderLeaves() {
+	if v.NeedsProviderLeaves() {
 		return fmt.Errorf("the leaves of volume %q are being converted: %w", v.name, ErrBusy)
 	}
 

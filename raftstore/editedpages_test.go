@@ -54,6 +54,9 @@ func newVMGateway(t *testing.T) *vmGateway {
 
 	g.Machine = gatewaytest.NewMachine(t, vmDiskBytes)
 	g.Start(g.remote)
+
+	// Leaves that are stored before the key arrives are fetched again later, which the tests would count.
+	testenv.Until(t, "the volume has the cluster's key", func() bool { return g.Volume.Scheme().Keyed() })
 	g.Update(g.disk, 0, vmDiskBytes)
 	g.Seal()
 	g.verify()

@@ -120,12 +120,16 @@ func (c *converter) unfinished() bool {
 	return c.admitter != nil && (group.LeafKey().IsZero() || unconverted || movesIn)
 }
 
-// step replaces the stale leaves, and offers the next piece if one is due. A volume whose leaves
-// cannot be replaced does not hold up the pieces.
+// step replaces the stale leaves, and offers the next piece if one is due. Without a local copy,
+// stale leaves make rounds send more, so they hold up the next piece.
 func (c *converter) step(ctx context.Context, term uint64) error {
 	var rehashErr, pieceErr error
 	for _, v := range c.opt.Group.Volumes() {
-		if err := v.Rehash(ctx); err != nil {
+		if v.NeedsProviderLeaves() {
+			if err := c.fetchLeaves(ctx, v); err != nil {
+				return fmt.Errorf("volume %s: %w", v.Name(), err)
+			}
+		} else if err := v.Rehash(ctx); err != nil {
 			rehashErr = err
 		}
 	}
@@ -134,6 +138,16 @@ func (c *converter) step(ctx context.Context, term uint64) error {
 		pieceErr = c.convert(ctx, term)
 	}
 	return cmp.Or(pieceErr, rehashErr)
+}
+
+// fetchLeaves replaces the stale leaves of a volume without content by the provider's.
+func (c *converter) fetchLeaves(ctx context.Context, v *intercept.Volume) error {
+	there := PointView{content: c.opt.Content, point: c.opt.Group.Ledger().Committed, volume: v.ID(), size: v.Size()}
+	return v.RestoreLeaves(there.point, func(scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error) {
+		ctx, cancel := context.WithTimeout(ctx, pieceCallTimeout)
+		defer cancel()
+		return there.In(scheme).Leaves()(ctx, first, count)
+	})
 }
 
 // convert gets the key if necessary, and offers one piece.

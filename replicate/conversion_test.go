@@ -43,14 +43,6 @@ func (r *rig) awaitConversion() {
 	})
 }
 
-// restoreLeaves does what a protector does before a round.
-func (r *vmRig) restoreLeaves() error {
-	v, point := r.group.Volumes()[0], r.group.Ledger().Committed
-	return v.RestoreLeaves(point, func(scheme leaf.Scheme, first, count int64) ([]leaf.Leaf, error) {
-		return r.store.Leaves(r.t.Context(), point, r.id, scheme, uint64(first), int(count))
-	})
-}
-
 // The store checks the state hash of every commit against its own content.
 func TestConversionSendsNoContent(t *testing.T) {
 	r := newRig(t)
@@ -164,10 +156,7 @@ func TestConversionWithoutCopy(t *testing.T) {
 	r.issueKey()
 	r.awaitConversion()
 	r.checkReads()
-	testenv.Eventually(t, "the keyed leaves are fetched", r.restoreLeaves)
-	if v := r.group.Volumes()[0]; v.LeavesLost() {
-		t.Fatal("leaves are still lost")
-	}
+	testenv.Until(t, "the keyed leaves are fetched", func() bool { return !r.group.Volumes()[0].LeavesLost() })
 
 	r.change(func() { copy(r.disk[1<<20:], b) })
 	if sent := r.settle(); sent == 0 || sent > leaf.BlockSize {

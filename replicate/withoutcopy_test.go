@@ -255,9 +255,6 @@ func TestWithoutCopyRandom(t *testing.T) {
 		if step == steps/3 {
 			r.issueKey()
 		}
-		if step%4 == 0 {
-			_ = r.restoreLeaves() // it fails while the gateway is ahead of the provider
-		}
 
 		testenv.Progress(t, "step %d", step)
 		off, n := r.rnd.IntN(vmDiskBytes), 1<<r.rnd.IntN(21)
