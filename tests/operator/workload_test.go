@@ -20,7 +20,8 @@ const (
 )
 
 // stamp identifies a write. A third of the blocks hold their stamp, repeated. The others are built
-// from their stamps so that all have one XXH3. Zero is a block that was never written.
+// from their stamps so that all have one XXH3, if the stamp has at most 32 bits. Zero is a block that
+// was never written.
 type stamp uint64
 
 // torn stands for a block that holds no single stamp.
@@ -30,7 +31,7 @@ const torn = stamp(math.MaxUint64)
 type content []stamp
 
 func (s stamp) block() []byte {
-	if s%3 != 0 {
+	if s%3 != 0 && s <= math.MaxUint32 {
 		return leaftest.CollidingBlock(uint32(s))
 	}
 	return bytes.Repeat(binary.LittleEndian.AppendUint64(nil, uint64(s)), blockBytes/8)
