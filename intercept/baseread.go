@@ -152,10 +152,15 @@ func (b *base) loadLeaves(entries []leaf.Entry, first int64, at *pastPoint) erro
 func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *partialBlocks) error {
 	for i := range entries {
 		block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-		if skip != nil && skip[i] || b.matches(entries[i], first+int64(i), block) || h.verifies(b, first+int64(i), block, entries[i]) {
+		if skip != nil && skip[i] {
 			continue
 		}
-		return b.mismatch(first + int64(i))
+
+		number := first + int64(i)
+		if b.matches(entries[i], number, block) || h.verifies(b, number, block, entries[i]) {
+			continue
+		}
+		return b.mismatch(number)
 	}
 
 	return nil

@@ -33,7 +33,8 @@ func (h Hashing) With(s leaf.Scheme) Hashing {
 
 // RehashedTo returns h after the stale entries below block have been replaced.
 func (h Hashing) RehashedTo(block int64) Hashing {
-	if h.Stale.From = max(h.Stale.From, block); h.Stale.Empty() {
+	h.Stale.From = max(h.Stale.From, block)
+	if h.Stale.Empty() {
 		return Hashing{Scheme: h.Scheme}
 	}
 	return h

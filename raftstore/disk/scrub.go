@@ -84,7 +84,9 @@ func (d *Disk) scrubStep(ctx context.Context, v Volume, c Content, first, count 
 
 	differs := false
 	err := d.copier.walk(ctx, blockRange(first, end-first), c, func(block uint64, want BlockInfo, got leaf.Leaf) {
-		differs = differs || want.Leaf != got && !d.copier.lost.explains(block, hasherOf(c), got)
+		if want.Leaf != got && !d.copier.lost.explains(block, hasherOf(c), got) {
+			differs = true
+		}
 	})
 	if err != nil || !differs {
 		return err

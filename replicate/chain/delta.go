@@ -91,7 +91,9 @@ func (t *table) add(b []byte) error {
 	}
 
 	if t.header == nil {
-		t.header, t.entries, t.missing = b[:len(b)-len(d.b)], make([][]byte, count), count
+		t.header = b[:len(b)-len(d.b)]
+		t.entries = make([][]byte, count)
+		t.missing = count
 	}
 
 	for i := 0; len(d.b) > 0 && d.err == nil; i++ {
