@@ -93,11 +93,13 @@ func TestLeafKeyWaitsForEveryDaemon(t *testing.T) {
 	expect := func(gatewayLevel uint32, obstacle string) {
 		t.Helper()
 		request := &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Level: gatewayLevel}}
-		status, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
+		_, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
 		wantErr(t, err, nil)
 
 		n.members.Membership.Maintain(g.ctx())
 		reply := g.admit(0)
+		status, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
+		wantErr(t, err, nil)
 		if hasKey := len(reply.GetLeafKey()) > 0; hasKey != (obstacle == "") {
 			t.Fatalf("the cluster has a key: %v; want the obstacle %q", hasKey, obstacle)
 		}
@@ -117,6 +119,18 @@ func TestLeafKeyWaitsForEveryDaemon(t *testing.T) {
 
 	wantErr(t, n.members.Registrar.LowerKeyStatus(g.ctx(), lost, meta.Revoked), nil)
 	expect(members.Level, "")
+}
+
+// A status that names no obstacle before the key exists would pass for that of an earlier release.
+func TestStatusNamesAnObstacleUntilTheKeyExists(t *testing.T) {
+	c := startCluster(t, 1)
+	operator := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Operator, "admin")))
+	status, err := operator.Status(t.Context(), &rpc.StatusRequest{})
+	wantErr(t, err, nil)
+
+	if got := status.GetLeafKeyObstacle(); got != "the leader has not created the key yet" {
+		t.Errorf("the obstacle is %q", got)
+	}
 }
 
 // The leader learns of a gateway's level from the node that the gateway calls.

@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -48,7 +47,7 @@ func upgradeObstacle(daemon string, level uint32, online bool) string {
 	case !online:
 		return daemon + " is unreachable"
 	case level < meta.LevelKeyed:
-		return fmt.Sprintf("%s has not completed its upgrade to release %s", daemon, release.FirstKeyed)
+		return release.NotUpgraded(daemon)
 	}
 	return ""
 }

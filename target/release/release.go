@@ -63,6 +63,11 @@ func TooOld(peer string) error {
 		ErrIncompatible, peer, OldestPeer, Current, upgradeStep("it", OldestPeer))
 }
 
+// NotUpgraded says that the keyed leaves must wait for a daemon.
+func NotUpgraded(daemon string) string {
+	return daemon + " has not completed its upgrade to release " + FirstKeyed
+}
+
 // Unkeyed returns the refusal of a peer that has sent no greeting, once there are keyed leaves.
 func Unkeyed(peer string) error {
 	return fmt.Errorf("%w: %s runs a release before %s, which cannot read the keyed block hashes that are now in use. "+

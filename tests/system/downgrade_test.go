@@ -29,9 +29,15 @@ func TestDowngrade(t *testing.T) {
 	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
 		wants(t, weir(t, s.ctx, daemon, "status", "--json"), `"oldest_release": "`+version+`"`)
 		wants(t, weir(t, s.ctx, daemon, "status"), "the data needs release "+version)
-		s.awaitStatus(daemon, "has not completed its upgrade")
 	}
-	s.awaitStatus(s.cluster.nodes[nodeNames[0]], "waits: node "+lastNode)
+
+	// The status comes from the leader, which may run either release.
+	const waits = "waits: node " + lastNode + " has not completed its upgrade"
+	for _, leader := range []string{nodeNames[0], lastNode} {
+		s.awaitLeader(leader)
+		s.awaitStatus(s.cluster.nodes[nodeNames[0]], waits)
+		s.awaitStatus(s.gateway, waits)
+	}
 
 	// The release must also start with the access rules as this build stores them at a node.
 	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8")
@@ -62,6 +68,23 @@ func TestDowngrade(t *testing.T) {
 
 // lastNode is the node that is upgraded last.
 const lastNode = "p3"
+
+// awaitLeader makes a node the leader, and waits until the first node's status shows that.
+func (s *upgradedSite) awaitLeader(name string) {
+	first := s.cluster.nodes[nodeNames[0]]
+	testenv.Eventually(s.t, name+" is the leader", func() error {
+		status, err := first.Client.Status(s.ctx)
+		if err != nil {
+			return err
+		}
+		if status.Cluster != nil && status.Cluster.Leader == name {
+			return nil
+		}
+
+		_, err = first.Client.TransferLead(s.ctx, name)
+		return errors.Join(errors.New("the status names another leader"), err)
+	})
+}
 
 func (s *upgradedSite) awaitStatus(daemon *harness.Daemon, text string) {
 	testenv.Eventually(s.t, "the status says "+text, func() error {

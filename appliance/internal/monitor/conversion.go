@@ -6,14 +6,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/release"
 )
 
 // conversion describes the conversion to keyed leaves, or returns nil if no volume needs it. A
 // gateway counts its own volumes, and a node those of the cluster.
 func (s *Overview) conversion(seen *rpc.StatusReply) *api.Conversion {
 	all := api.Conversion{Waits: seen.GetLeafKeyObstacle()}
-	if all.Waits == "" && seen != nil && seen.GetLevel() < meta.LevelKeyed { // a node of an earlier release names no obstacle
-		all.Waits = "the cluster has not completed its upgrade"
+	if all.Waits == "" && seen != nil && seen.GetLevel() < meta.LevelKeyed { // only an earlier release names no obstacle
+		all.Waits = release.NotUpgraded("node " + seen.GetNode())
 	}
 
 	if s.proc.HasGateway() {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -167,7 +168,8 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	return r, nil
 }
 
-// leafKeyObstacle is members.LeafKeyObstacle for the results of members.Reports.NodeStatus.
+// leafKeyObstacle is members.LeafKeyObstacle for the results of members.Reports.NodeStatus. It is
+// empty only if the cluster has its key.
 func (s *Service) leafKeyObstacle(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) string {
 	levels := func(node meta.Node) (uint32, bool) {
 		i := slices.IndexFunc(nodes, func(n *rpc.NodeStatus) bool { return n.GetId() == node.ID })
@@ -176,7 +178,13 @@ func (s *Service) leafKeyObstacle(nodes []*rpc.NodeStatus, reports []*peer.Repor
 		}
 		return reports[i].GetLevel(), reports[i] != nil
 	}
-	return consensus.View(s.raft, func(st *meta.State) string { return members.LeafKeyObstacle(st, levels, s.contacts) })
+
+	return consensus.View(s.raft, func(st *meta.State) string {
+		if !st.LeafKey().IsZero() {
+			return ""
+		}
+		return cmp.Or(members.LeafKeyObstacle(st, levels, s.contacts), "the leader has not created the key yet")
+	})
 }
 
 // recentNodeStatus is members.Reports.NodeStatus for callers that poll.
