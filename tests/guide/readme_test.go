@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// TestReadmeRepeatsTheGuide checks that the README's commands for two sites are the first three of
-// two-sites.md, which tests/packaged runs. The only other commands must be those of the first
-// migration, which tests/system runs.
+// TestReadmeRepeatsTheGuide checks that the README's commands for two sites are those of the pages
+// that tests/packaged runs. The only other commands must be those that tests/system runs.
 func TestReadmeRepeatsTheGuide(t *testing.T) {
 	read := func(path string, sections ...string) (lines []string) {
 		page, err := os.ReadFile("../../" + path)
@@ -23,7 +22,10 @@ func TestReadmeRepeatsTheGuide(t *testing.T) {
 		return lines
 	}
 
-	want := slices.Concat(read("README.md", "A first migration"), read("docs/guide/two-sites.md")[:3])
+	want := slices.Concat(
+		read("README.md", "Replicate and restore"),
+		read("docs/guide/two-sites.md")[:3],
+		read("docs/guide/moving.md", "Move the volumes", "Finish the move"))
 	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("the README has the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

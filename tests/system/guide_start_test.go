@@ -23,12 +23,12 @@ func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data strin
 	page.Replace("nbd://127.0.0.1/web", nbdURI(d, "web"))
 }
 
-// TestGuideFirstMigration follows README.md: the disk must hold the host's writes from
-// before the wipe.
-func TestGuideFirstMigration(t *testing.T) {
+// TestGuideReadme follows README.md, and then cuts over. The standby disk must hold the host's writes
+// from before the wipe.
+func TestGuideReadme(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
-	page := guide.Follow(t, ctx, weirBinary, "../../README.md", "A first migration")
+	page := guide.Follow(t, ctx, weirBinary, "../../README.md", "Replicate and restore")
 	page.Replace("bin/weir", "weir")
 	page.Replace("~", page.Dir)
 	page.Replace("$HOME", page.Dir)
@@ -42,8 +42,8 @@ func TestGuideFirstMigration(t *testing.T) {
 	page.Replace("14:00:05", second)
 	page.Run("restore")
 
-	page.Run("migrate start")
-	page.Run("migrate cutover")
+	page.Aside("$ weir migrate start --wait", 0, "group main: following, …", "…")
+	page.Aside("$ weir migrate cutover", 0, "group main: done, …", "…")
 	page.AwaitAside("$ weir status --check", 0, "weir gateway (gateway and provider): ok", "group main was cut over, and nothing protects its volumes", "…")
 	run(t, ctx, "qemu-io", "-f", "raw", "-c", "read -P 7 0 16M", filepath.Join(page.Dir, "weir/web.img"))
 }
