@@ -1,9 +1,11 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -76,6 +78,34 @@ func TestMakeBenchProducesEveryTable(t *testing.T) {
 
 	if err := checkMarks(page, []string{"nothing"}); err == nil {
 		t.Error("a job without a section was accepted")
+	}
+}
+
+func TestAllTablesHaveOneOrigin(t *testing.T) {
+	page, err := os.ReadFile("../../docs/dev/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	origins := regexp.MustCompile(`[^,]+, \d+ cores, go[\d.]+, commit \w+`).FindAllString(string(page), -1)
+	if tables := strings.Count(string(page), "<!-- begin "); len(origins) != tables {
+		t.Errorf("%d of %d sections name their processor and commit", len(origins), tables)
+	}
+	if origins = slices.Compact(origins); len(origins) != 1 {
+		t.Errorf("the tables come from %q", origins)
+	}
+}
+
+// A row must not appear below the name of a commit that it was not measured with.
+func TestMergeRows(t *testing.T) {
+	const rows, measured = "\n| a | 1 |\n| b | 2 |\n", "| b | 3 |\n"
+	for above, want := range map[string]map[string][]string{
+		machine():         {"a": {"a", "1"}, "b": {"b", "3"}},
+		"commit 00000000": {"b": {"b", "3"}},
+	} {
+		if got := mergeRows(above+rows, measured); !maps.EqualFunc(got, want, slices.Equal) {
+			t.Errorf("below %q: got %v, want %v", above, got, want)
+		}
 	}
 }
 

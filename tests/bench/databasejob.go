@@ -19,8 +19,8 @@ import (
 const databaseSeconds = 180
 
 // databaseJob is a table whose rows take minutes each. For such a job, -cell is a regular
-// expression, and the file of -out keeps the rows that were not selected. The job runs in a network
-// of its own, and needs root.
+// expression, and the file of -out keeps the other rows of the same commit and processor. The job
+// runs in a network of its own, and needs root.
 type databaseJob struct {
 	name    string
 	method  func(options) string // begins the line above the table
@@ -58,9 +58,18 @@ func (j databaseJob) run(ctx context.Context, o options) (string, error) {
 	}
 
 	earlier, err := readSection(o.out, j.name)
+	return j.table(o, mergeRows(earlier, table)), err
+}
+
+// mergeRows returns the rows of table, and the other rows of earlier if they have the same origin.
+func mergeRows(earlier, table string) map[string][]string {
+	if !strings.Contains(earlier, origin()) {
+		return tableRows(table)
+	}
+
 	rows := tableRows(earlier)
 	maps.Copy(rows, tableRows(table))
-	return j.table(o, rows), err
+	return rows
 }
 
 // withDatabaseDefaults checks that the programs are installed, and sets the defaults of -seconds

@@ -65,7 +65,7 @@
 // The jobs databases, migration, link-speed, replay and journal need root and the packages of
 // tests/bench/packages.txt, and keep their images in build/bench. A run of the first two lasts up
 // to three minutes by default, and databases runs each case once. For the first three, -cell is a
-// regular expression, and -out keeps the other rows.
+// regular expression, and -out keeps the other rows of the same commit and processor.
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end
 // JOB -->" in FILE.

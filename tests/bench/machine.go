@@ -11,6 +11,11 @@ import (
 
 // machine describes where, when and at which commit a table was measured.
 func machine() string {
+	return origin() + ", " + time.Now().UTC().Format(time.DateOnly) + "."
+}
+
+// origin names the processor and the commit. Figures of different origins cannot be compared.
+func origin() string {
 	model := "unknown processor"
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		if _, rest, found := strings.Cut(string(b), "model name"); found {
@@ -18,8 +23,7 @@ func machine() string {
 			model = strings.TrimSpace(strings.TrimLeft(line, "\t: "))
 		}
 	}
-	today := time.Now().UTC().Format(time.DateOnly)
-	return fmt.Sprintf("%s, %d cores, %s, %s, %s.", model, runtime.NumCPU(), runtime.Version(), commit(), today)
+	return fmt.Sprintf("%s, %d cores, %s, %s", model, runtime.NumCPU(), runtime.Version(), commit())
 }
 
 // commit names the commit of the working tree.
