@@ -196,17 +196,20 @@ func (j *job) writeBulk(i int, win *window, from, to int) {
 
 	// The slots are accounted for as one chunk, with the encoding that most of them have.
 	encoding := EncodedLiteral
-	every := fastLearned
 	if raw > (end-start)/2 {
 		encoding = EncodedRaw
-		every = rawLearned
 		summary.Scrambled += scrambledIn(change, win, start, end)
 	}
 
 	off := win.off + int64(start)
 
-	// The content is indexed like any other, so that later writes can be sent as copies of it.
-	j.learn(change.Volume, off, win.new[start:end], every)
+	// The content is indexed, so that later writes can be sent as copies of it. S2 cannot compress
+	// some tables, so a raw slot need not be random.
+	if content := win.new[start:end]; encoding == EncodedRaw && scrambled(content) < uint64(len(content)/2) {
+		j.learn(change.Volume, off, content, rawLearned)
+	} else {
+		j.learnHurried(change.Volume, off, content)
+	}
 
 	summary.Counts[classify.LargeData].Chunks++
 	counts := &summary.Encodings[classify.LargeData][encoding]

@@ -159,3 +159,37 @@ type fixedStored map[int64]pack.Location
 func (s fixedStored) Stored(context.Context, int64, int64, bool) (map[int64]pack.Location, error) {
 	return s, nil
 }
+
+// A database copies single pages of its first copy to its journal. They must be found although that
+// copy was sent in a hurry, and although the index of a large volume is coarse.
+func TestPagesOfAHurriedCopyAreFound(t *testing.T) {
+	const page, pages, size = 8 << 10, 256, 100 << 30
+
+	// S2 cannot compress these letters, as it cannot compress many tables.
+	table := randomBytes(t, pages*page)
+	for i := range table {
+		table[i] = 'a' + table[i]%16
+	}
+
+	var journal []byte
+	for _, i := range rand.New(rand.NewPCG(testenv.Seed(t), 1)).Perm(pages)[:pages/4] {
+		journal = append(append(journal, "a record's header"...), table[i*page:][:page]...)
+	}
+	journal = journal[:len(journal)/blockSize*blockSize]
+
+	for _, bulk := range []bool{true, false} {
+		e := NewEncoder(Options{})
+		e.index = newIndexOf(maxSubBlock, 64<<20, size)
+		e.index.scanned[volumeID(1)] = size // the volume was empty
+
+		e.SetEffort(Effort{Pressure: MaxPressure, Bulk: bulk})
+		encodeAll(t, e, largeWrite(nil, table, 0))
+		e.Accept()
+
+		e.SetEffort(Effort{Steady: true})
+		_, packs := encodeAll(t, e, largeWrite(table, slices.Concat(table, journal), len(table)))
+		if sent := len(slices.Concat(packs...)); sent > len(journal)/20 {
+			t.Errorf("bulk packs %v: %d bytes are sent for a journal of %d", bulk, sent, len(journal))
+		}
+	}
+}

@@ -377,15 +377,18 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	}
 
 	j.frame.stable = false
-	every := 1
-	if j.sensitivity == Fast || j.hurriesBulk() {
-		every = fastLearned
-	}
-	if raw = encoding == EncodedRaw && got[colRaw] > (b-a)/2; raw {
-		every = rawLearned
+	raw = encoding == EncodedRaw && got[colRaw] > (b-a)/2
+	switch off, content := w.off+int64(from*blockSize), w.new[from*blockSize:to*blockSize]; {
+	case raw:
+		j.learn(c.Volume, off, content, rawLearned)
+	case j.sensitivity == Fast:
+		j.learn(c.Volume, off, content, fastLearned)
+	case j.hurriesBulk():
+		j.learnHurried(c.Volume, off, content)
+	default:
+		j.learn(c.Volume, off, content, 1)
 	}
 
-	j.learn(c.Volume, w.off+int64(from*blockSize), w.new[from*blockSize:to*blockSize], every)
 	s := &j.summary.Volumes[i]
 	s.Counts[class].Chunks++
 

@@ -354,7 +354,7 @@ func (j *job) compare(ctx context.Context) error {
 // compareWindow counts and indexes the classified blocks of w, and returns their bytes.
 func (j *job) compareWindow(i int, w *window) int {
 	j.tally(i, w.off, j.blocks)
-	j.learn(j.changes[i].Volume, w.off, w.new, fastLearned)
+	j.learnHurried(j.changes[i].Volume, w.off, w.new)
 	return len(w.new)
 }
 

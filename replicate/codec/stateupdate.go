@@ -46,6 +46,19 @@ const (
 	fastLearned = 4
 )
 
+// hurriedStep is the distance in bytes between the indexed sub-blocks of content that is sent in a
+// hurry, unless they are larger. Such content is often the first copy of a database, which later
+// copies each of its pages alone.
+const hurriedStep = 1 << 10
+
+// learnHurried is learn for compressible content that is sent in a hurry. It leaves the index of
+// recent content alone.
+func (j *job) learnHurried(v ident.VolumeID, off int64, content []byte) {
+	if x := j.enc.index; x != nil {
+		j.update.peaks = append(j.update.peaks, peaksOf(v, off, content, x.sub, max(1, hurriedStep/x.sub)))
+	}
+}
+
 // learn fingerprints the new content of leaf blocks for the index, taking one sub-block out of each
 // group of every.
 func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
