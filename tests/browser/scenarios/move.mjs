@@ -52,6 +52,7 @@ await scenario(async () => {
     await move();
     await sees(node, ".outcome", "Gateway gw2 serves the volumes of gw1/mail");
     await sees(node, "#moves", "will serve volumes db and web");
+    await sees(node, "#moves", "Gateway gw2 serves volume mail"); // the update that adds this card also replaces the form
     await must(facts.standby, "mail", "read");
     await must(facts.home, "db", "write");
   });
