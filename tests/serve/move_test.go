@@ -5,11 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -80,6 +82,11 @@ func TestSiteMovesForGood(t *testing.T) {
 	s.expectMoved()
 
 	s.shows(s.p1, "status", "one computer has all copies of groups gw2/")
+	testenv.Until(t, "gw2 has learned that it is the home", func() bool {
+		st, err := s.gw2.Client.Status(t.Context())
+		s.must(err)
+		return !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.ServedFor != "" })
+	})
 	for _, d := range []*harness.Daemon{s.p1, s.gw1, s.gw2} {
 		s.lacks(s.weir(d, "status"), "failback")
 	}
