@@ -2,6 +2,7 @@ package system
 
 import (
 	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -115,13 +116,22 @@ func TestStatusShowsTheLink(t *testing.T) {
 
 	r.write(32 << 20)
 	r.awaitBytes(1 << 20)
-	status, err := r.gateway.Client.Status(r.ctx)
-	r.must(err)
-	link := status.Link
-	plausibleRate := link.SentRate > link.ReceivedRate && link.SentRate < 1.5*shape.Mbit*1e6/8
-	if link.Local || link.RoundTripSeconds < shape.RoundTrip.Seconds() || link.Loss < shape.Loss/4 || !plausibleRate {
-		t.Errorf("%+v on the line %+v", link, shape)
-	}
+
+	// The gateway measures the line only after each poll of the cluster, which can take seconds.
+	var status api.Status
+	testenv.Eventually(t, "the status describes the transfer", func() (err error) {
+		status, err = r.gateway.Client.Status(r.ctx)
+		r.must(err)
+
+		link := status.Link
+		if link.Local || link.SentRate >= 1.5*shape.Mbit*1e6/8 {
+			t.Fatalf("%+v on the line %+v", link, shape)
+		}
+		if link.RoundTripSeconds < shape.RoundTrip.Seconds() || link.Loss < shape.Loss/4 || link.SentRate <= link.ReceivedRate {
+			return fmt.Errorf("%+v on the line %+v", link, shape)
+		}
+		return nil
+	})
 
 	if out := weir(t, r.ctx, r.gateway, "status"); !strings.Contains(out, "round trip") {
 		t.Errorf("the status lacks the link:\n%s", out)
