@@ -93,19 +93,29 @@ func TestLeafKeyWaitsForEveryDaemon(t *testing.T) {
 	expect := func(gatewayLevel uint32, obstacle string) {
 		t.Helper()
 		request := &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Level: gatewayLevel}}
-		_, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
-		wantErr(t, err, nil)
 
-		n.members.Membership.Maintain(g.ctx())
-		reply := g.admit(0)
-		status, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
-		wantErr(t, err, nil)
-		if hasKey := len(reply.GetLeafKey()) > 0; hasKey != (obstacle == "") {
-			t.Fatalf("the cluster has a key: %v; want the obstacle %q", hasKey, obstacle)
-		}
-		if !strings.HasPrefix(reply.GetRefusal(), obstacle) || status.GetLeafKeyObstacle() != reply.GetRefusal() {
-			t.Errorf("refusal %q and status %q, want %q", reply.GetRefusal(), status.GetLeafKeyObstacle(), obstacle)
-		}
+		// A concurrent round of the housekeeper may replace the node's report with an older one.
+		testenv.Eventually(t, "the leader has the current reports", func() error {
+			_, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
+			wantErr(t, err, nil)
+
+			n.members.Membership.Maintain(g.ctx())
+			reply := g.admit(0)
+			status, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
+			wantErr(t, err, nil)
+
+			hasKey := len(reply.GetLeafKey()) > 0
+			if hasKey && obstacle != "" {
+				t.Fatalf("the cluster has a key; want the obstacle %q", obstacle)
+			}
+			if !hasKey && obstacle == "" {
+				return fmt.Errorf("the cluster has no key: refusal %q", reply.GetRefusal())
+			}
+			if !strings.HasPrefix(reply.GetRefusal(), obstacle) || status.GetLeafKeyObstacle() != reply.GetRefusal() {
+				return fmt.Errorf("refusal %q and status %q, want %q", reply.GetRefusal(), status.GetLeafKeyObstacle(), obstacle)
+			}
+			return nil
+		})
 	}
 
 	expect(0, "node n1 has not completed its upgrade")
