@@ -153,9 +153,18 @@ func TestLeafKeyWaitsForAnUnreachableNode(t *testing.T) {
 
 	g := c.gateway()
 	g.mustOpen()
-	if reply := g.admit(0); len(reply.GetLeafKey()) > 0 || reply.GetRefusal() != "node "+absent+" is unreachable" {
-		t.Fatalf("refusal %q", reply.GetRefusal())
-	}
+
+	// A node that is slow to report, or that a new leader has not asked yet, also counts as unreachable.
+	testenv.Eventually(t, "the refusal names the stopped node", func() error {
+		reply := g.admit(0)
+		if len(reply.GetLeafKey()) > 0 {
+			t.Fatal("the cluster has a key although a node is stopped")
+		}
+		if reply.GetRefusal() != "node "+absent+" is unreachable" {
+			return fmt.Errorf("refusal %q", reply.GetRefusal())
+		}
+		return nil
+	})
 
 	c.start(absent)
 	atFollower, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{c.addrs[c.follower()]}, TLS: c.ca.Issue(rights.Gateway, "gw")})
