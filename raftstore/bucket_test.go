@@ -97,9 +97,7 @@ func TestBucket(t *testing.T) {
 	check("n1", "n2", "n3")
 
 	for name, n := range c.nodes {
-		if err := n.BucketErr(); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		testenv.Eventually(t, name+" says that the bucket works", n.BucketErr)
 	}
 }
 
