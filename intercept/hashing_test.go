@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var modelKeys = []leaf.Key{{}, leaf.NewKey(), leaf.NewKey()}
@@ -91,7 +92,8 @@ func TestConversionSurvivesPowerLoss(t *testing.T) {
 		noError(t, err)
 		v, err := g.CreateVolume(VolumeSpec{Name: "v", Size: int64(len(content))})
 		noError(t, err)
-		noError(t, errors.Join(v.WriteAt(content, 0, false), commit(g, v, leaf.Scheme{}), g.catalog.awaitImage(v.base)))
+		noError(t, errors.Join(v.WriteAt(content, 0, false), commit(g, v, leaf.Scheme{})))
+		testenv.Eventually(t, "the write is destaged", func() error { return g.catalog.awaitImage(v.base) })
 
 		last := fs.Ops() + failAt
 		fs.SetHook(func(op vfstest.Op) error {
