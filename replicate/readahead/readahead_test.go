@@ -293,6 +293,7 @@ func TestDamageFailsOnlyItsOwnReads(t *testing.T) {
 		copyRange(t, r, damaged+leaf.BlockSize, 8<<20)
 
 		time.Sleep(keptFor / 2)
+		synctest.Wait() // unlike Sleep, it orders the read-ahead before the next line for the race detector
 		l.damaged = nil // a scrub has repaired it
 		check(t, r, damaged, leaf.BlockSize)
 	})
