@@ -232,10 +232,15 @@ func TestDeviceInUse(t *testing.T) {
 		}
 	}()
 
-	f, err := Disks(t.Context(), []string{path}, []string{"1kbit", "1gbit"}, quickly)
-	if err != nil {
-		t.Fatal(err)
-	}
+	// On a busy disk, one synchronous write can take longer than the watch.
+	var f Forecast
+	testenv.Until(t, "a write is counted", func() bool {
+		if f, err = Disks(t.Context(), []string{path}, []string{"1kbit", "1gbit"}, quickly); err != nil {
+			t.Fatal(err)
+		}
+		return f.Writes == nil || f.Writes.Bytes > 0
+	})
+
 	if f.Writes == nil || f.Writes.Bytes%4096 != 0 || f.Links[0].Bound.KeepsUp || !f.Links[1].Bound.KeepsUp {
 		t.Errorf("writes %+v, links %+v and %+v", f.Writes, f.Links[0].Bound, f.Links[1].Bound)
 	}
