@@ -16,18 +16,19 @@ import (
 // are left for the shipper, whose calls are not counted here: it may have to send changed settings, and
 // to upload and commit both the point that is under way and the last one.
 func TestCutoverRoundTrips(t *testing.T) {
-	const most, attempts = 5, 5
+	const most = 5
 	for name, in := range map[string]api.MigrationStart{"to disks": {}, "handover": {Handover: true}} {
 		t.Run(name, func(t *testing.T) {
 			// On a busy computer, a call may be answered before a concurrent one has begun. That only
 			// raises the count, so one attempt within the limit is proof.
 			var counts []int
-			for range attempts {
+			for range roundTripAttempts {
 				held := roundTripsOfCutover(t, in)
 				if held > 0 && held <= most {
 					return
 				}
 				counts = append(counts, held)
+				testenv.Progress(t, "writes were held for %d round trips", held)
 			}
 			t.Errorf("writes were held for %v round trips, want at most %d", counts, most)
 		})

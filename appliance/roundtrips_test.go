@@ -9,17 +9,21 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
+
+// roundTripAttempts is large because some limits leave no slack, and an overloaded computer spoils several
+// attempts in a row. The first attempt normally suffices.
+const roundTripAttempts = 20
 
 // wantRoundTrips fails unless an operation makes at most the given number of calls in sequence. On a busy
 // computer, a call may be answered before a concurrent one has begun. That only raises the count, so one
 // attempt within the limit is proof. prepare precedes each attempt.
 func wantRoundTrips(t *testing.T, what string, most int, prepare func(name string), do func(ctx context.Context, name string) error) {
 	t.Helper()
-	const attempts = 5
 
 	var counts []int
-	for i := range attempts {
+	for i := range roundTripAttempts {
 		name := fmt.Sprint(what, i)
 		prepare(name)
 
@@ -33,6 +37,7 @@ func wantRoundTrips(t *testing.T, what string, most int, prepare func(name strin
 			t.Logf("%s: %v round trips", what, counts)
 			return
 		}
+		testenv.Progress(t, "%s has taken %d round trips", what, counts[i])
 	}
 	t.Errorf("%s took %v round trips, want at most %d", what, counts, most)
 }
