@@ -170,6 +170,7 @@ func TestForgedLeafIsNoBase(t *testing.T) {
 // A standby disk has the only good copy of blocks whose base is damaged. The node stores them again
 // before it overwrites them.
 func TestStandbyDiskRescuesDeltas(t *testing.T) {
+	t.Chdir(t.TempDir()) // for the wire packs of the node
 	src := newSource(t, 1)
 	n := newNode(t, vfs.Default, src, func(o *Options) {
 		unthrottled(o)
