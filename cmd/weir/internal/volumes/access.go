@@ -35,7 +35,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 		Example: "  weir volume access show web\n" +
 			"  weir volume access clear web",
 	}
-	f := &accessFlags{}
+	f := &accessFlags{requireAuth: true}
 	set := &cobra.Command{
 		Use:   "set VOLUME [flags]",
 		Short: "Change the access rules of a volume; hosts that no longer match are disconnected",

@@ -34,7 +34,7 @@ var stepsFlagNames = []string{"for", "replace", "detach", "group"}
 func (f *stepsFlags) flags(c *cobra.Command) {
 	p := c.Flags()
 	p.StringVar(&f.kind, "for", "", "print the steps for this `KIND` of host: "+kindList(recipe.Kinds))
-	p.BoolVar(&f.replace, "replace", false, "after a failover or a cutover: first remove the attachment to the old gateway")
+	p.BoolVar(&f.replace, "replace", false, "first remove the earlier attachment, as after a failover, a cutover or a restore")
 	p.BoolVar(&f.detach, "detach", false, "print the steps that detach the volumes")
 	p.String("group", "", "print the steps for all volumes of this `GROUP`")
 
