@@ -99,12 +99,12 @@ func (b *vmBench) mount(ctx context.Context, file, size string) error {
 }
 
 // up starts a gateway and a node with the given data directory.
-func (b *vmBench) up(ctx context.Context, data string, flags ...string) (*harness.Daemon, error) {
+func (b *vmBench) up(ctx context.Context, data string) (*harness.Daemon, error) {
 	d, err := harness.Spec{
 		Binary: b.binary,
 		Data:   b.path(data),
 		Log:    b.path(data + ".log"),
-		Args:   append([]string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}, flags...),
+		Args:   []string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"},
 	}.Start(ctx)
 	if err == nil {
 		b.cleanup = append(b.cleanup, d.Stop)

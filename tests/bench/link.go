@@ -15,18 +15,16 @@ type linkWorkload struct {
 	name  string
 	open  newWorkload
 	steps func(step string) bool // selects the steps that are run
-	flags []string               // for the gateways
 }
 
 func compressible(step string) bool { return step != wire.Incompressible && !wire.IsUpdate(step) }
 
 var linkWorkloads = []linkWorkload{
-	{"Files and databases", wire.New, compressible, nil},
-	{"Night", wire.Night, compressible, nil},
-	{"Package updates", wire.Night, wire.IsUpdate, nil},
-	{"Steady databases", wire.Steady, compressible, nil},
-	{"New files", wire.NewFiles, compressible, nil},
-	{"New files at 10 Mbit/s", wire.NewFiles, compressible, []string{"--limit", "10Mbit"}},
+	{"Files and databases", wire.New, compressible},
+	{"Night", wire.Night, compressible},
+	{"Package updates", wire.Night, wire.IsUpdate},
+	{"Steady databases", wire.Steady, compressible},
+	{"New files", wire.NewFiles, compressible},
 }
 
 // linkResult holds the runs of one workload.
@@ -56,7 +54,7 @@ func measureLink(ctx context.Context, o options) (string, error) {
 		g.Go(func() error {
 			r := &results[i]
 			for round := range o.rounds {
-				c, err := r.run(ctx, o, round == 0 && r.flags == nil) // the variants double the time of a run
+				c, err := r.run(ctx, o, round == 0) // the variants double the time of a run
 				if err != nil {
 					return fmt.Errorf("%s: %w", r.name, err)
 				}

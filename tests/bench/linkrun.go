@@ -84,7 +84,7 @@ func (w linkWorkload) run(ctx context.Context, o options, variants bool) (c link
 		if err := image.appendTo(b.path("old")); err != nil {
 			return err
 		}
-		if err := c.protect(ctx, b, image, w.flags); err != nil {
+		if err := c.protect(ctx, b, image); err != nil {
 			return err
 		}
 
@@ -136,7 +136,7 @@ func (b *vmBench) prepareWorkload(ctx context.Context, open newWorkload) (*wire.
 }
 
 // protect starts the VMs with the image's content, and a gateway for each protection.
-func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, flags []string) error {
+func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange) error {
 	for vm, size := range c.disks() {
 		if _, err := b.startVM(ctx, vm, size); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, 
 	var pids []int
 	for i, p := range c.protections() {
 		var err error
-		if p.daemon, err = b.up(ctx, fmt.Sprint("gateway-", i), flags...); err != nil {
+		if p.daemon, err = b.up(ctx, fmt.Sprint("gateway-", i)); err != nil {
 			return err
 		}
 		if err := b.protect(ctx, p.daemon, p.vm, "--local-copy", p.localCopy, "--every", "24h", "--compare-every", rareComparison); err != nil {
