@@ -72,7 +72,7 @@ func Open(dir string, opt Options) (*DB, error) {
 		kv:      k,
 		logger:  opt.Logger,
 		Points:  &Points{kv: k, records: map[ident.GroupID]*records{}},
-		Volumes: &Volumes{kv: k, named: map[uint32]bool{}, shortLists: map[uint32]bool{}},
+		Volumes: &Volumes{kv: k, named: map[uint32]bool{}, firstUses: map[uint32]uint64{}},
 		Packs:   &Packs{kv: k, usage: map[uint32]Usage{}, dead: map[uint32]bool{}},
 		Sizes:   &Sizes{groups: map[ident.GroupID]*counted{}},
 		Digests: &Digests{kv: k},

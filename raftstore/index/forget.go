@@ -247,9 +247,19 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 		return err
 	}
 
+	firstUses := map[uint32]uint64{}
 	for i := range p.Volumes {
-		if err := e.forgetVolume(&p.Volumes[i], p.Number, before, next); err != nil {
+		v := &p.Volumes[i]
+		uses, err := d.usesAround(p, v, before, next)
+		if err == nil {
+			err = e.forgetVolume(v.Number, p.Number, uses)
+		}
+		if err != nil {
 			return errors.Join(err, e.close())
+		}
+
+		if uses.earlier == 0 {
+			firstUses[v.Number] = uses.end
 		}
 	}
 
@@ -260,39 +270,54 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 		return err
 	}
 
-	d.Volumes.markListsRemoved(p, before)
+	d.Volumes.setFirstUses(firstUses)
 	return nil
 }
 
-// forgetVolume removes a volume's entries that are visible only at point number. These are the
-// entries written after the previous point, in slots that the next point has overwritten, or in all
-// slots if the next point lacks the volume. The lists of changed slots are removed with the
-// volume's oldest point, because nothing older remains to compare with.
-func (e *entryRemover) forgetVolume(v *Volume, number uint64, before, next *Point) error {
-	floor, end := uint64(0), number
-	if before != nil {
-		floor = before.Number
-	}
-	if next != nil {
-		end = next.Number
+// volumeUses are the nearest other points that have a volume's number. They need not be adjacent: a
+// point that lacks the number can be inserted between two that have it, and a rebuild can bring a
+// deleted one back there.
+type volumeUses struct {
+	earlier, later uint64 // 0: there is none
+	end            uint64 // later, or else the next point, or else the point itself
+}
+
+// usesAround returns the uses of v's number around p, whose neighbours are before and next.
+func (d *DB) usesAround(p *Point, v *Volume, before, next *Point) (u volumeUses, err error) {
+	u.end = p.Number
+	if before.has(v) {
+		u.earlier = before.Number
+	} else if u.earlier, err = d.Points.earlierUse(p.Group, v, p.Number, d.Volumes.firstUse(v.Number)); err != nil {
+		return u, err
 	}
 
-	var err error
 	if next.has(v) {
-		err = e.forgetWritten(v.Number, number, end, number, floor)
-	} else {
-		err = e.forgetAll(v.Number, number, floor)
+		u.later = next.Number
+	} else if u.later, err = d.Points.laterUse(p.Group, v.Number, p.Number); err != nil {
+		return u, err
 	}
 
-	if err != nil || before.has(v) {
+	if next != nil {
+		u.end = max(next.Number, u.later)
+	}
+	return u, nil
+}
+
+// forgetVolume removes a volume's entries that are visible only at point number. These are the
+// entries written after its earlier use, in slots that are overwritten by its later use, or in all
+// slots if it has no later use. The lists of changed slots are removed with the volume's oldest
+// point, because nothing older remains to compare with.
+func (e *entryRemover) forgetVolume(volume uint32, number uint64, uses volumeUses) (err error) {
+	if uses.later != 0 {
+		err = e.forgetWritten(volume, number, uses.later, number, uses.earlier)
+	} else {
+		err = e.forgetAll(volume, number, uses.earlier)
+	}
+
+	if err != nil || uses.earlier != 0 {
 		return err
 	}
-
-	first := uint64(0)
-	if e.d.Volumes.hasShortLists(v.Number) {
-		first = number
-	}
-	return e.forgetLists(v.Number, first, end)
+	return e.forgetLists(volume, e.d.Volumes.firstUse(volume), uses.end)
 }
 
 func (e *entryRemover) forgetAll(volume uint32, number, floor uint64) error {

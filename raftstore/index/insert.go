@@ -68,7 +68,7 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 	}
 
 	for i := range p.Volumes {
-		number, err := d.numberBetween(p.Volumes[i].ID, before, next)
+		number, err := d.numberBetween(p, p.Volumes[i].ID, before, next)
 		if err != nil {
 			return nil, err
 		}
@@ -91,19 +91,27 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 	}
 
 	d.Volumes.namedVolumes(p)
+	d.Volumes.noteInserted(p)
 	d.Points.recorded(p.Group, p.Number, true)
 	return n, d.checkNotLost()
 }
 
-// numberBetween returns the number that a volume gets at an inserted point. The next point's number
-// takes precedence, because a rebuild would derive that point from the inserted one if the two
+// numberBetween returns the number that a volume gets at the inserted point p. The next point's
+// number takes precedence, because a rebuild would derive that point from the inserted one if the two
 // differed.
-func (d *DB) numberBetween(id ident.VolumeID, before, next *Point) (uint32, error) {
+func (d *DB) numberBetween(p *Point, id ident.VolumeID, before, next *Point) (uint32, error) {
 	if v := next.Find(id); v != nil {
 		return v.Number, nil
 	}
-	if before != nil && before.Find(id) != nil {
-		return before.Find(id).Number, nil
+	if before == nil || before.Find(id) == nil {
+		return d.Volumes.NewNumber()
+	}
+
+	// Put keeps the new entries only from the next point, so no later one may have the number.
+	number := before.Find(id).Number
+	later, err := d.Points.laterUse(p.Group, number, p.Number)
+	if err != nil || later == 0 {
+		return number, err
 	}
 	return d.Volumes.NewNumber()
 }

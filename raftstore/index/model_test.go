@@ -193,7 +193,9 @@ func (m *model) cutOff() {
 	m.must(m.db.Points.beginForget(p))
 	e, err := m.db.newEntryRemover(m.group)
 	m.must(err)
-	m.must(e.forgetVolume(&p.Volumes[0], n, before, next))
+	uses, err := m.db.usesAround(p, &p.Volumes[0], before, next)
+	m.must(err)
+	m.must(e.forgetVolume(p.Volumes[0].Number, n, uses))
 	m.must(e.finish())
 	m.half, m.order = append(m.half, n), slices.Delete(m.order, i, i+1)
 	delete(m.points, n)
@@ -225,7 +227,7 @@ func (m *model) checkNothingLeft() {
 			return true
 		}))
 
-		if len(m.order) > 0 && m.db.Volumes.hasShortLists(volume) {
+		if len(m.order) > 0 && m.db.Volumes.firstUse(volume) > 0 {
 			old, err := m.db.Changed(volume, 0, m.order[0])
 			m.must(err)
 			if !old.IsEmpty() {

@@ -118,6 +118,30 @@ func (t *Points) Seeing(g ident.GroupID, volume uint32, number uint64) (*Point, 
 	}
 }
 
+// laterUse returns the number of the oldest point after number that has the volume number, or 0.
+func (t *Points) laterUse(g ident.GroupID, volume uint32, number uint64) (uint64, error) {
+	p, err := t.Seeing(g, volume, number+1)
+	if errors.Is(err, ErrNoPoint) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return p.Number, nil
+}
+
+// earlierUse returns the number of the newest point in [first, number) that has v, or 0.
+func (t *Points) earlierUse(g ident.GroupID, v *Volume, number, first uint64) (_ uint64, err error) {
+	for {
+		if number, err = t.below(g, number); err != nil || number == 0 || number < first {
+			return 0, err
+		}
+		if p, err := t.anyPoint(g, number); err != nil || p.has(v) {
+			return number, err
+		}
+	}
+}
+
 // Numbers calls f with the number of every point of the group, ascending, those being forgotten
 // included.
 func (t *Points) Numbers(g ident.GroupID, f func(number uint64, forgetting bool) error) error {

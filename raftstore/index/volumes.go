@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,12 +22,12 @@ import (
 type Volumes struct {
 	kv *kv
 
-	mu         sync.Mutex
-	version    uint32          // format version; stored in the same record as leased
-	last       uint32          // the last number allocated
-	leased     uint32          // numbers up to this one are durably reserved
-	named      map[uint32]bool // numbers that have a keyVolume record
-	shortLists map[uint32]bool // volumes whose lists of changed slots begin with their oldest point
+	mu        sync.Mutex
+	version   uint32            // format version; stored in the same record as leased
+	last      uint32            // the last number allocated
+	leased    uint32            // numbers up to this one are durably reserved
+	named     map[uint32]bool   // numbers that have a keyVolume record
+	firstUses map[uint32]uint64 // see firstUse
 }
 
 func volumeKey(number uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyVolume}, number) }
@@ -233,23 +234,27 @@ func (t *Volumes) OfGroup(g ident.GroupID, f func(v Volume)) error {
 	})
 }
 
-// hasShortLists reports whether the volume is known to have no lists of changed slots below its
-// oldest point. If that is unknown, as after a restart, the next Forget scans their tombstones
-// once.
-func (t *Volumes) hasShortLists(volume uint32) bool {
+// firstUse returns a point number below which the volume number has no point and no list of changed
+// slots. It is 0 if that is unknown, as after a restart. The next Forget then scans the earlier
+// points and the tombstones of the lists once.
+func (t *Volumes) firstUse(volume uint32) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.shortLists[volume]
+	return t.firstUses[volume]
 }
 
-// markListsRemoved records, for each volume whose oldest point was p, that its lists of changed
-// slots were removed with p.
-func (t *Volumes) markListsRemoved(p, before *Point) {
+// setFirstUses sets the result of firstUse for some volume numbers.
+func (t *Volumes) setFirstUses(points map[uint32]uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.Copy(t.firstUses, points)
+}
+
+// noteInserted lowers firstUse for the volumes of a point that is being inserted.
+func (t *Volumes) noteInserted(p *Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, v := range p.Volumes {
-		if !before.has(&v) {
-			t.shortLists[v.Number] = true
-		}
+		t.firstUses[v.Number] = min(t.firstUses[v.Number], p.Number)
 	}
 }

@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// In these tests, a point that lacks a volume's number lies between two points that have it.
+
+// commitSlot writes random content to one slot of v, and commits it.
+func (j *journaled) commitSlot(v *sourceVolume, slot int64) *sourcePoint {
+	v.write(slot*index.SlotBytes, j.src.random(4096))
+	return j.commit(time.Second)
+}
+
+// keepAssembled assembles p, and retains the given points, of which p is one.
+func (j *journaled) keepAssembled(p *sourcePoint, keep ...*sourcePoint) {
+	j.tb.Helper()
+	j.assemble(p)
+	j.keep(j.src, keep...)
+	j.endAssemblies(j.src)
+	j.checkEach(keep)
+}
+
+// checkNothingLeaks deletes the group, and waits until no block is live.
+func (j *journaled) checkNothingLeaks() {
+	j.tb.Helper()
+	j.awaitCounts()
+	j.Reconcile(j.src.group, nil)
+	testenv.Until(j.tb, "no block is left", func() bool { return j.Usage().BlocksLive == 0 })
+}
+
+// A rebuild finds the record of a deleted point, in which a volume has another number than in the
+// assembled points around it.
+func TestDeletedPointReturnsBetweenAssembledOnes(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 60, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	early, between, late := j.commitSlot(v, 0), j.commitSlot(v, 1), j.commitSlot(v, 2)
+	j.src.dropVolume(1)
+	last := j.commit(time.Second)
+	j.keep(j.src, first, last)
+	j.awaitGone(between)
+
+	j.keepAssembled(early, first, early, last)
+	j.keepAssembled(late, first, early, late, last)
+	j.loseIndex()
+	j.check(between)
+
+	j.keep(j.src, first, between, late, last)
+	j.awaitGone(early)
+	j.check(late)
+
+	j.keep(j.src, first, late, last)
+	j.awaitGone(between)
+	j.check(late)
+	j.checkNothingLeaks()
+}
+
+// A volume has left the group and returned, and points from before and during its absence are
+// assembled.
+func TestAssemblyAroundTheAbsenceOfAVolume(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 61, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	early, abandoned := j.commitSlot(v, 0), j.commitSlot(v, 1)
+	j.src.dropVolume(1)
+	absent := j.commit(time.Second)
+
+	j.src.back(early)
+	returned, last := j.commitSlot(j.src.volumes[1], 2), j.commitSlot(j.src.volumes[1], 3)
+	j.keep(j.src, first, returned, last)
+	j.awaitGone(absent)
+
+	j.keepAssembled(early, first, early, returned, last)
+	j.keepAssembled(absent, first, early, absent, returned, last)
+	j.keepAssembled(abandoned, first, early, abandoned, absent, returned, last)
+
+	j.keep(j.src, first, early, absent, last)
+	j.awaitGone(returned)
+	j.checkEach([]*sourcePoint{early, absent, last})
+
+	// Standby disks and comparisons rely on the lists of changed slots.
+	from, to := j.viewAt(early, v.id), j.viewAt(last, v.id)
+	diff, err := store.Diff(t.Context(), from, to, 0, to.Size(), 10, 10)
+	j.must(err)
+	if len(diff.Changes) != 2 {
+		t.Errorf("the changes are %+v, want one in slot 2 and one in slot 3", diff.Changes)
+	}
+
+	j.loseIndex()
+	j.keep(j.src, first, early, absent, last)
+	j.checkEach([]*sourcePoint{first, early, absent, last})
+	j.checkNothingLeaks()
+}
