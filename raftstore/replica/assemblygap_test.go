@@ -84,13 +84,15 @@ func TestAssemblyAroundTheAbsenceOfAVolume(t *testing.T) {
 	j.keepAssembled(absent, first, early, absent, returned, last)
 	j.keepAssembled(abandoned, first, early, abandoned, absent, returned, last)
 
+	j.length.Store(0) // the journal would keep returned as a base
+	j.journal.Expire()
 	j.keep(j.src, first, early, absent, last)
 	j.awaitGone(returned)
 	j.checkEach([]*sourcePoint{early, absent, last})
 
 	// Standby disks and comparisons rely on the lists of changed slots.
 	from, to := j.viewAt(early, v.id), j.viewAt(last, v.id)
-	diff, err := store.Diff(t.Context(), from, to, 0, to.Size(), 10, 10)
+	diff, err := store.Diff(t.Context(), from, to, 0, to.Size(), 10, 1<<20)
 	j.must(err)
 	if len(diff.Changes) != 2 {
 		t.Errorf("the changes are %+v, want one in slot 2 and one in slot 3", diff.Changes)
