@@ -107,7 +107,8 @@ func (d *DB) numberBetween(p *Point, id ident.VolumeID, before, next *Point) (ui
 		return d.Volumes.NewNumber()
 	}
 
-	// Put keeps the new entries only from the next point, so no later one may have the number.
+	// Put hides the new entries only from the next point. A later point with the same number would
+	// see them.
 	number := before.Find(id).Number
 	later, err := d.Points.laterUse(p.Group, number, p.Number)
 	if err != nil || later == 0 {
