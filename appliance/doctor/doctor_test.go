@@ -124,19 +124,10 @@ func dataSpace(free uint64) []api.Space {
 
 // Without the daemon's configuration, the default addresses are checked, which are on loopback.
 func TestPortsOfTheRunningDaemon(t *testing.T) {
-	listen := func() string {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = l.Close() })
-		return l.Addr().String()
-	}
-
 	c := config.Default()
 	c.Data = t.TempDir()
-	c.ISCSI = listen()
-	c.NBD = listen()
+	c.ISCSI = listenOnLoopback(t).Addr().String()
+	c.NBD = listenOnLoopback(t).Addr().String()
 	c.Admin = config.Off
 	c.Listen = config.Off
 

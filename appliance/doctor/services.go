@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"net"
 	"path/filepath"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/pair"
+	"github.com/weirstor/weir/appliance/pair/witness"
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/replicate/dial"
 )
@@ -89,23 +90,26 @@ func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
 	return r.sorted()
 }
 
-// providers checks that a gateway can connect to at least one node.
+// providers checks that a gateway can connect to at least one node. Until its first resync has
+// ended, the secondary of a pair knows only the addresses from its join.
 func (r *report) providers(ctx context.Context, c config.Config) {
-	known, err := certs.Members(cmp.Or(c.Certs, filepath.Join(c.Data, "certs")))
-	for _, address := range slices.Concat(c.Providers, known) {
-		var conn net.Conn
+	given := slices.Concat(c.Providers, pair.JoinedProviders(filepath.Join(c.Data, daemon.PairDir)))
+
+	var first error
+	for _, address := range witness.Addresses(given, c.Data, daemon.GatewayCertsDir(c)) {
 		attempt, cancel := context.WithTimeout(ctx, peerTimeout)
-		conn, err = dial.TCP(attempt, address)
+		conn, err := dial.TCP(attempt, address)
 		cancel()
 		if err == nil {
 			conn.Close()
 			r.add("ports", OK, "", "the provider node at %s is reachable", address)
 			return
 		}
+		first = cmp.Or(first, err)
 	}
 
-	if err != nil {
-		r.add("ports", Error, "check that the node is running, and that firewalls allow its port", "no provider node is reachable: %v", err)
+	if first != nil {
+		r.add("ports", Error, "check that the node is running, and that firewalls allow its port", "no provider node is reachable: %v", first)
 	}
 }
 

@@ -201,6 +201,13 @@ func IsMember(dir string) bool {
 	return st.isMember()
 }
 
+// JoinedProviders returns the node addresses that the member with the state in dir has received from
+// its primary, if any.
+func JoinedProviders(dir string) []string {
+	st, _ := peekState(dir) // the gateway's start reports a damaged state
+	return st.Providers
+}
+
 // peekState reads the state in dir without changing its file.
 func peekState(dir string) (state, error) {
 	f, err := os.Open(filepath.Join(dir, stateName))

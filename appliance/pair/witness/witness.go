@@ -34,18 +34,23 @@ func Open(providers []string, dataDir, certsDir string) (*Client, error) {
 			return nil, err
 		}
 
-		addresses := slices.Clone(providers)
-		for _, dir := range []string{dataDir, certsDir} {
-			saved, _ := certs.Members(dir) // the configured addresses may be enough
-			addresses = append(addresses, saved...)
-		}
-
-		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: addresses, TLS: identity.TLS()})
+		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: Addresses(providers, dataDir, certsDir), TLS: identity.TLS()})
 		if err != nil {
 			return nil, err
 		}
 		return &connection{rpc.NewWitnessClient(conn), identity.Identity.Name, conn.Close}, nil
 	}}, nil
+}
+
+// Addresses returns providers, followed by the node addresses that a gateway has saved. The saved
+// ones may be unusable while the mirror copies their files.
+func Addresses(providers []string, dataDir, certsDir string) []string {
+	addresses := slices.Clone(providers)
+	for _, dir := range []string{dataDir, certsDir} {
+		saved, _ := certs.Members(dir) // the other addresses may be enough
+		addresses = append(addresses, saved...)
+	}
+	return addresses
 }
 
 // Vote casts a ballot, and returns the witness's latest one. The vote was granted if the two are
