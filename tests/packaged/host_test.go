@@ -221,7 +221,14 @@ func (h *host) run(script string, texts ...string) string {
 	h.t.Helper()
 	out, err := h.try(script)
 	testenv.Progress(h.t, "%s# %s\n%s", h.name, script, out)
-	check(h.t, err)
+	if err != nil {
+		// The runner's summary has only the first line of each message.
+		for line := range strings.Lines(out) {
+			h.t.Log(strings.TrimSpace(line))
+		}
+		h.t.Fatalf("%s: %v", h.name, err)
+	}
+
 	for _, text := range texts {
 		if !strings.Contains(out, text) {
 			h.t.Errorf("the output lacks %q", text)
