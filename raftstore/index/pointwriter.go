@@ -180,6 +180,9 @@ func (k *PointWriter) Commit(p *Point) error {
 	if err == nil {
 		err = k.d.Volumes.nameVolumes(k.batch, p)
 	}
+	if err == nil {
+		err = k.d.Points.markStoredBase(k.batch, p)
+	}
 	if err == nil && k.flushed {
 		err = k.batch.Delete(intakeKey(k.group), nil)
 	}

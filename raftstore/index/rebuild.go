@@ -252,9 +252,12 @@ func (r *rebuild) write() error {
 	}
 
 	for g, points := range r.records {
-		for number := range points {
-			if err := r.d.Volumes.nameVolumes(r.batch, points[number]); err != nil {
+		for _, p := range points {
+			if err := r.d.Volumes.nameVolumes(r.batch, p); err != nil {
 				return err
+			}
+			if err := markBase(r.batch, p, points[p.Base]); err != nil {
+				return fmt.Errorf("snapshot index: %w", err)
 			}
 		}
 

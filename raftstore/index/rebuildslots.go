@@ -81,7 +81,7 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 		if p.Base == 0 {
 			t.from = 0
 		}
-		if p.Number > r.newestInBucket[g] && (p.Base+1 != p.Number || t.from != t.volume) {
+		if p.Number > r.newestInBucket[g] && (p.isBranch() || t.from != t.volume) {
 			out = append(out, t)
 		}
 	}

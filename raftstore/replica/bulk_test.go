@@ -168,17 +168,6 @@ func TestBulkPackIsCopied(t *testing.T) {
 	}
 }
 
-// hasDeletedVolumeOf reports whether p has a volume that the source lacks now.
-func (s *source) hasDeletedVolumeOf(p *sourcePoint) bool {
-	present := 0
-	for _, v := range s.volumes {
-		if _, found := p.content[v.id]; found {
-			present++
-		}
-	}
-	return present < len(p.content)
-}
-
 // TestBulkRandom mixes bulk packs with small changes, several volumes, growth, conversions,
 // branches, forgotten points, compaction, recompression and rebuilds of the index. Every retained
 // point reads as the source's, and the counts match the entries.
@@ -193,9 +182,7 @@ func TestBulkRandom(t *testing.T) {
 	var keep []*sourcePoint
 	linked := 0
 	for i := range 12 {
-		// A rebuild may leave out the points after a branch that brings back a deleted volume; see
-		// docs/dev/formats/store.md, section 3.6.
-		src.step(len(keep) > 2, slices.DeleteFunc(slices.Clone(keep), src.hasDeletedVolumeOf))
+		src.step(len(keep) > 2, keep)
 		for _, v := range src.volumes {
 			if len(v.content) > bulkBytes && len(v.content) <= 2<<20 && (i == 0 || src.rng.IntN(3) > 0) {
 				src.writeBulk(v)

@@ -123,8 +123,9 @@ func (n *node) awaitGone(p *sourcePoint) {
 func byNumber(a, b *sourcePoint) int { return int(a.entry.Number) - int(b.entry.Number) }
 
 // TestJournalWalk ingests random epochs with volumes that come, grow and go, and assembles random
-// earlier points. In between, it forgets points, compacts, restarts, and rebuilds the index. No
-// retained point ever changes, and no block is left at the end (guarantee G42).
+// earlier points. In between, it forgets points, compacts, restarts, and rebuilds the index. Half of
+// the histories branch. No retained point ever changes, and no block is left at the end (guarantee
+// G42).
 func TestJournalWalk(t *testing.T) {
 	seeds := uint64(24)
 	if testing.Short() {
@@ -143,10 +144,11 @@ func journalWalk(t *testing.T, seed uint64) {
 	})
 
 	src, rng := j.src, j.src.rng
+	branches := seed%4 >= 2
 	var keep []*sourcePoint
 	for range 8 {
 		for range 2 + rng.IntN(5) {
-			src.step(false, nil)
+			src.step(branches && len(keep) > 0, keep)
 			v := src.volumes[0]
 			hasThirdBlock := len(v.content) >= 3*4096
 			if rng.IntN(2) == 0 && hasThirdBlock { // the block changes, and gets its earlier content back
@@ -163,7 +165,9 @@ func journalWalk(t *testing.T, seed uint64) {
 
 		for range 2 {
 			wanted := src.points[1+rng.IntN(len(src.points)-1)]
-			if j.find(wanted) != wanted {
+			if found := j.find(wanted) == wanted; !found && branches {
+				continue // its timeline was abandoned
+			} else if !found {
 				t.Fatalf("the journal lacks point %d", wanted.entry.Number)
 			}
 

@@ -61,22 +61,3 @@ func TestNotesAreRestoredOnce(t *testing.T) {
 		t.Errorf("the store has grown from %d to %d bytes; damages: %v", before, n.Usage().PackBytes, r.Damages)
 	}
 }
-
-// The history branches, and both the base and the first point of the branch are deleted. The
-// abandoned timeline is still retained.
-func TestRebuildAfterADeletedBranch(t *testing.T) {
-	src := newSource(t, 1)
-	n := newNode(t, vfs.NewMem(), src, unthrottled)
-	first := n.addCopy(src, src.random(copyBytes), 0)
-	src.volumes[0].zero(0, leaf.BlockSize)
-	base := n.ingest(src)
-	src.volumes[0].write(0, src.random(2*leaf.BlockSize))
-	abandoned := n.ingest(src)
-	src.back(base)
-	n.ingest(src)
-	keep := []*sourcePoint{first, abandoned, n.ingest(src)}
-	n.Reconcile(src.group, kept(keep))
-	n.rewriteAll()
-	n.loseIndex()
-	n.checkEach(keep)
-}

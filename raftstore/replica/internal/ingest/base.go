@@ -3,6 +3,8 @@ package ingest
 import (
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/index"
@@ -41,20 +43,15 @@ func (pb *pointBuilder) branch(newest *store.Point) error {
 	return pb.flush()
 }
 
-// revert restores the base point's entries for the slots that later points have changed. It stores
-// their zero blocks again for a rebuild of the index, because the earlier records of them end with
-// the base point.
-func (pb *pointBuilder) revert(v *newVolume, newest uint64) error {
-	slots, err := pb.s.Index.Changed(v.number, pb.base.Number, newest)
-	if err != nil {
+// revert restores the base point's entries for the slots that later points have changed. A slot that
+// has its old content again also gets an entry, which keeps the note of its zero blocks alive.
+func (pb *pointBuilder) revert(v *newVolume, newest uint64) (err error) {
+	if v.restored, err = pb.s.Index.Changed(v.number, pb.base.Number, newest); err != nil {
 		return err
 	}
 
 	var older, now index.Slot
-	zeroes := storepack.Builder{Encrypter: pb.encrypter, Bulk: true}
-	zeroes.Start(v.number, pb.e.Number)
-
-	for it := slots.Iterator(); it.HasNext(); {
+	for it := v.restored.Iterator(); it.HasNext(); {
 		slot := it.Next()
 		if _, err := pb.reader.Lookup(v.number, slot, newest, &older); err != nil {
 			return err
@@ -62,10 +59,57 @@ func (pb *pointBuilder) revert(v *newVolume, newest uint64) error {
 		if _, err := pb.reader.Lookup(v.number, slot, pb.base.Number, &now); err != nil {
 			return err
 		}
-		if older == now {
+		if err := pb.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// adopt copies the entries of a volume that the newest point lacks to the volume's new number.
+func (pb *pointBuilder) adopt(v *newVolume) error {
+	v.restored = roaring64.New()
+
+	var none, s index.Slot
+	slot, ok, err := pb.reader.Next(v.old.Volume(), 0, pb.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = pb.reader.Next(v.old.Volume(), slot+1, pb.base.Number, &s) {
+		v.restored.Add(slot)
+		if err := pb.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// noteRestoredZeroes stores the zero blocks of the slots that branch has restored. A rebuild of the
+// index needs them, because their earlier notes end with the base point.
+//
+// It runs after the point's own changes. A compaction can move a note behind the point's frames, so
+// the note must not name a block to which the point gives content.
+func (pb *pointBuilder) noteRestoredZeroes() error {
+	for _, v := range pb.order {
+		if v.restored == nil {
 			continue
 		}
-		if err := pb.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+		if err := pb.flush(); err != nil {
+			return err
+		}
+		if err := pb.noteZeroes(v.number, v.restored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (pb *pointBuilder) noteZeroes(volume uint32, slots *roaring64.Bitmap) error {
+	zeroes := storepack.Builder{Encrypter: pb.encrypter, Bulk: true}
+	zeroes.Start(volume, pb.e.Number)
+
+	var now index.Slot
+	for it := slots.Iterator(); it.HasNext(); {
+		slot := it.Next()
+		if _, err := pb.reader.Lookup(volume, slot, pb.e.Number, &now); err != nil {
 			return err
 		}
 
@@ -90,21 +134,6 @@ func (pb *pointBuilder) appendZeroes(b *storepack.Builder) error {
 	}
 	pb.appended = append(pb.appended, batch)
 	return pb.s.Index.Packs.Register(batch.Pack())
-}
-
-// adopt copies the entries of a volume that the newest point lacks to the volume's new number.
-func (pb *pointBuilder) adopt(v *newVolume) error {
-	var none, s index.Slot
-	slot, ok, err := pb.reader.Next(v.old.Volume(), 0, pb.base.Number, &s)
-	for ; ok && err == nil; slot, ok, err = pb.reader.Next(v.old.Volume(), slot+1, pb.base.Number, &s) {
-		if s == none {
-			continue
-		}
-		if err := pb.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
-			return err
-		}
-	}
-	return err
 }
 
 // baseView presents a volume at the pointBuilder's base point to the decoder. It reads from a

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -69,7 +71,8 @@ type newVolume struct {
 	touched touchedRanges // ranges that the point changes, for error messages
 	old     *store.View   // content at the base point; nil if that lacks the volume
 
-	poison poisonChange
+	restored *roaring64.Bitmap // the slots that a branch has taken from the base point; otherwise nil
+	poison   poisonChange
 }
 
 // newBlock is the content of one block at the new point.

@@ -236,6 +236,10 @@ func (pb *pointBuilder) verify() error {
 // commit makes the point durable and visible in the index. It gives up its turn before it waits
 // for the sync.
 func (pb *pointBuilder) commit(turn *turn) (*store.Point, error) {
+	if err := pb.noteRestoredZeroes(); err != nil {
+		return nil, errors.Join(err, pb.abort())
+	}
+
 	// The poison and the references must be durable before the index has the point.
 	if err := pb.storePoison(); err != nil {
 		return nil, errors.Join(err, pb.abort())

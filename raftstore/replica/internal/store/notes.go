@@ -121,16 +121,15 @@ func (n *notes) record(payload []byte) error {
 	}
 
 	q, err := n.s.Index.Points.Point(p.Group, p.Number)
-	if IsNoPoint(err) && p.Base+1 != p.Number { // a rebuild of the later points must know where the history has branched
-		newest, err := n.s.Index.Points.Newest(p.Group)
-		if err != nil || newest.Number <= p.Number {
-			return IgnoreNoPoint(err)
+	if IsNoPoint(err) {
+		if needed, err := n.s.Index.Points.RebuildNeeds(p); err != nil || !needed {
+			return err
 		}
 		return n.addPoint(p)
 	}
 
 	if err != nil || q.Point != p.Point {
-		return IgnoreNoPoint(err)
+		return err
 	}
 	return n.addPoint(q)
 }
