@@ -39,7 +39,11 @@ func Connect(ctx context.Context, uri string) (*Conn, error) {
 		return nil, fmt.Errorf("cannot connect to libvirt: %w", err)
 	}
 
-	c := &Conn{socket: socket, client: libvirt.NewWithDialer(dialers.NewAlreadyConnected(newStreamFilter(socket)))}
+	filter := newStreamFilter(socket)
+	filter.connecting.Add(1)
+	defer filter.connecting.Done()
+
+	c := &Conn{socket: socket, client: libvirt.NewWithDialer(dialers.NewAlreadyConnected(filter))}
 	if err := c.Do(ctx, func(l *libvirt.Libvirt) error { return l.ConnectToURI(libvirt.ConnectURI(addr.Name)) }); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("cannot connect to libvirt at %s: %w", uri, err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 
 	"github.com/digitalocean/go-libvirt/socket"
 )
@@ -14,6 +15,7 @@ const (
 	packetHeader        = 28         // the size of the length and the header of a packet
 	maxPacket           = 32<<20 + 4 // the largest message, and the length before it
 	remoteProgram       = 0x20008086
+	openProcedure       = 1
 	screenshotProcedure = 211 // the only call with a stream that Weir makes
 )
 
@@ -22,10 +24,17 @@ const (
 // the end twice. The client then loses data, or deadlocks: it holds a lock while it passes a
 // surplus packet to a call that needs the lock to return. Closing the connection does not end that
 // deadlock.
+//
+// After the reply that opens the connection, the filter reads nothing until the client has recorded
+// its success. If the client saw the end of the connection before that, it would take the connection
+// for open forever.
 type streamFilter struct {
 	net.Conn
 	unread  []byte             // packets that are ready for the client
 	streams map[uint32]*stream // by the serial number of the call
+
+	opened     bool           // the reply that opens the connection has arrived
+	connecting sync.WaitGroup // counts the client's call that waits for that reply
 }
 
 type stream struct {
@@ -39,6 +48,10 @@ func newStreamFilter(conn net.Conn) *streamFilter {
 
 func (f *streamFilter) Read(b []byte) (int, error) {
 	for len(f.unread) == 0 {
+		if f.opened {
+			f.connecting.Wait()
+		}
+
 		packet, err := readPacket(f.Conn)
 		if err != nil {
 			return 0, err
@@ -54,6 +67,9 @@ func (f *streamFilter) Read(b []byte) (int, error) {
 func (f *streamFilter) filter(packet []byte) []byte {
 	word := func(i int) uint32 { return binary.BigEndian.Uint32(packet[4*i:]) }
 	program, procedure, kind, serial, status := word(1), word(3), word(4), word(5), word(6)
+	if program == remoteProgram && procedure == openProcedure && kind == socket.Reply && status == socket.StatusOK {
+		f.opened = true
+	}
 	if program != remoteProgram || procedure != screenshotProcedure {
 		return packet
 	}
