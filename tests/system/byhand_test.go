@@ -158,7 +158,7 @@ func TestApplianceByHand(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m.says(t, ctx, 0, `/setup\?token=`)
+	m.says(t, ctx, 0, "there is no user yet; type w")
 
 	n := len(m.console())
 	m.types(t, ctx, "u")
