@@ -122,6 +122,13 @@ func (n *node) awaitGone(p *sourcePoint) {
 
 func byNumber(a, b *sourcePoint) int { return int(a.entry.Number) - int(b.entry.Number) }
 
+// branchesFrom reports whether a point other than the next one is built on base.
+func (s *source) branchesFrom(base *sourcePoint) bool {
+	return slices.ContainsFunc(s.points, func(p *sourcePoint) bool {
+		return p.entry.Commit.Previous == base.point && p.entry.Number != base.entry.Number+1
+	})
+}
+
 // TestJournalWalk ingests random epochs with volumes that come, grow and go, and assembles random
 // earlier points. In between, it forgets points, compacts, restarts, and rebuilds the index. Half of
 // the histories branch. No retained point ever changes, and no block is left at the end (guarantee
@@ -165,10 +172,14 @@ func journalWalk(t *testing.T, seed uint64) {
 
 		for range 2 {
 			wanted := src.points[1+rng.IntN(len(src.points)-1)]
-			if found := j.find(wanted) == wanted; !found && branches {
-				continue // its timeline was abandoned
-			} else if !found {
+			found := j.find(wanted) == wanted
+			if !found && !branches { // a branch abandons a timeline
 				t.Fatalf("the journal lacks point %d", wanted.entry.Number)
+			}
+
+			// A rebuild has a limit for bases that are stored again; see docs/dev/formats/store.md, 3.6.
+			if !found || src.branchesFrom(wanted) && !slices.Contains(keep, wanted) {
+				continue
 			}
 
 			j.assemble(wanted)
