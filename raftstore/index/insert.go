@@ -58,6 +58,7 @@ type Insertion struct {
 	d            *DB
 	point        Point
 	before, next *Point
+	lastFound    map[uint32]uint64 // the last result of earlierUse, by volume number
 }
 
 // BeginInsert starts the insertion of p between the results of Neighbours. It sets the numbers of
@@ -75,7 +76,7 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 		p.Volumes[i].Number = number
 	}
 
-	n := &Insertion{d: d, point: *p, before: before, next: next}
+	n := &Insertion{d: d, point: *p, before: before, next: next, lastFound: map[uint32]uint64{}}
 	n.point.Forgetting = true
 	b := d.db.NewBatch()
 	err := b.Set(pointKey(p.Group, p.Number), EncodePoint(&n.point), nil)
@@ -123,6 +124,20 @@ func (n *Insertion) floor() uint64 {
 		return 0
 	}
 	return n.before.Number
+}
+
+// earlierUse returns the nearest earlier point that has v under the same number, or 0. Unlike a
+// neighbour, that point can be forgotten between two calls, and the search then continues from it.
+func (n *Insertion) earlierUse(v *Volume) (earlier uint64, err error) {
+	from, searched := n.lastFound[v.Number]
+	if !searched {
+		from = n.floor()
+	}
+
+	if earlier, err = n.d.Points.earlierUse(n.point.Group, v, from+1, n.d.Volumes.firstUse(v.Number)); err == nil {
+		n.lastFound[v.Number] = earlier
+	}
+	return earlier, err
 }
 
 // Continues reports whether the previous point has the volume under the same number.
@@ -185,6 +200,10 @@ func (n *Insertion) Put(v *Volume, changes []SlotChange, blocks, bytes int64) (e
 	}
 	defer func() { err = errors.Join(err, r.Close(), w.batch.Close()) }()
 
+	if w.earlier, err = n.earlierUse(v); err != nil {
+		return err
+	}
+
 	w.size[Whole] = sizeDelta{fresh: blocks, bytes: bytes}
 	for i := range changes {
 		if err := w.put(&changes[i]); err != nil {
@@ -230,12 +249,13 @@ func (n *Insertion) Commit() error {
 // insertBatch is the state of one call of Insertion.Put.
 type insertBatch struct {
 	*Insertion
-	volume *Volume
-	r      *Reader
-	batch  writeBatch
-	usage  usageDelta
-	size   sizeChanges
-	lists  map[uint64][]uint64 // the slots to add to the lists of changed slots, by point number
+	volume  *Volume
+	earlier uint64 // see earlierUse
+	r       *Reader
+	batch   writeBatch
+	usage   usageDelta
+	size    sizeChanges
+	lists   map[uint64][]uint64 // the slots to add to the lists of changed slots, by point number
 }
 
 // put writes the entry of one slot. If the next point has no entry of its own for the slot, it gets
@@ -243,7 +263,7 @@ type insertBatch struct {
 func (w *insertBatch) put(c *SlotChange) error {
 	volume, number := w.volume.Number, w.point.Number
 	var older, was, later Slot
-	if _, err := w.r.find(volume, c.Slot, w.floor(), &older); err != nil {
+	if _, err := w.r.find(volume, c.Slot, w.earlier, &older); err != nil {
 		return err
 	}
 
@@ -259,7 +279,7 @@ func (w *insertBatch) put(c *SlotChange) error {
 		}
 	}
 
-	if written > w.floor() { // no point would see this entry any more
+	if written > w.earlier { // no point would see this entry any more
 		if err := w.batch.Delete(appendSlotKey(nil, volume, c.Slot, written), nil); err != nil {
 			return err
 		}

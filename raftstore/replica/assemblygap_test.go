@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,12 +29,19 @@ func (j *journaled) keepAssembled(p *sourcePoint, keep ...*sourcePoint) {
 	j.checkEach(keep)
 }
 
-// checkNothingLeaks deletes the group, and waits until no block is live.
+// checkNothingLeaks deletes the group, and waits until no entry is left, and no pack has a count.
 func (j *journaled) checkNothingLeaks() {
 	j.tb.Helper()
 	j.awaitCounts()
 	j.Reconcile(j.src.group, nil)
-	testenv.Until(j.tb, "no block is left", func() bool { return j.Usage().BlocksLive == 0 })
+	testenv.Eventually(j.tb, "nothing is left", func() error {
+		for no, u := range j.store.Index.Packs.All() {
+			if u.Live != 0 {
+				return fmt.Errorf("pack %d has %d live blocks", no, u.Live)
+			}
+		}
+		return j.store.Index.Entries(func(e index.Written, _ *index.Slot) error { return fmt.Errorf("the entry %+v is left", e) })
+	})
 }
 
 // A rebuild finds the record of a deleted point, in which a volume has another number than in the
@@ -61,6 +69,41 @@ func TestDeletedPointReturnsBetweenAssembledOnes(t *testing.T) {
 	j.keep(j.src, first, late, last)
 	j.awaitGone(between)
 	j.check(late)
+	j.checkNothingLeaks()
+}
+
+// A point is assembled behind such a gap. It hides an entry from before the gap, which only it and
+// later points could see.
+func TestAssemblyBehindAPointWithAnotherVolumeNumber(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 60, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	early, between, middle, late := j.commitSlot(v, 0), j.commitSlot(v, 1), j.commitSlot(v, 2), j.commitSlot(v, 3)
+	later := j.commitSlot(v, 0)
+	j.src.dropVolume(1)
+	last := j.commit(time.Second)
+	j.keep(j.src, first, last)
+	j.awaitGone(between)
+
+	j.must(j.store.PackStore.FinishPack())
+	j.keepAssembled(early, first, early, last)
+	j.must(j.store.PackStore.FinishPack())
+	j.keepAssembled(late, first, early, late, last)
+	j.keepAssembled(later, first, early, late, later, last)
+	j.loseIndex()
+	j.check(between)
+
+	j.keep(j.src, first, between, late, later, last)
+	j.awaitGone(early)
+	j.awaitGone(middle)
+	j.keepAssembled(middle, first, between, middle, late, later, last)
+
+	j.keep(j.src, first, later, last)
+	j.awaitGone(late)
+	j.awaitIdle()
+	j.must(j.deleter.DeleteDead())
+	j.keepAssembled(middle, first, middle, later, last)
 	j.checkNothingLeaks()
 }
 

@@ -220,8 +220,7 @@ func journalWalk(t *testing.T, seed uint64) {
 
 	j.loseIndex()
 	j.checkEach(keep)
-	j.Reconcile(src.group, nil)
-	testenv.Until(t, "no block is left", func() bool { return j.Usage().BlocksLive == 0 })
+	j.checkNothingLeaks()
 }
 
 // A replica without a journal gets a point that another one has assembled, also if it has skipped
