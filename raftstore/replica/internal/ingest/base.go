@@ -44,14 +44,15 @@ func (pb *pointBuilder) branch(newest *store.Point) error {
 }
 
 // revert restores the base point's entries for the slots that later points have changed. A slot that
-// has its old content again also gets an entry, which keeps the note of its zero blocks alive.
-func (pb *pointBuilder) revert(v *newVolume, newest uint64) (err error) {
-	if v.restored, err = pb.s.Index.Changed(v.number, pb.base.Number, newest); err != nil {
+// has its old content again needs an entry only to keep the note of its zero blocks alive.
+func (pb *pointBuilder) revert(v *newVolume, newest uint64) error {
+	slots, err := pb.s.Index.Changed(v.number, pb.base.Number, newest)
+	if err != nil {
 		return err
 	}
 
 	var older, now index.Slot
-	for it := v.restored.Iterator(); it.HasNext(); {
+	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
 		if _, err := pb.reader.Lookup(v.number, slot, newest, &older); err != nil {
 			return err
@@ -59,7 +60,10 @@ func (pb *pointBuilder) revert(v *newVolume, newest uint64) (err error) {
 		if _, err := pb.reader.Lookup(v.number, slot, pb.base.Number, &now); err != nil {
 			return err
 		}
-		if err := pb.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+		if hasZeroes := ^now.Mask() != 0; older == now && !hasZeroes {
+			continue
+		}
+		if err := pb.restore(v, slot, &older, &now); err != nil {
 			return err
 		}
 	}
@@ -69,17 +73,27 @@ func (pb *pointBuilder) revert(v *newVolume, newest uint64) (err error) {
 
 // adopt copies the entries of a volume that the newest point lacks to the volume's new number.
 func (pb *pointBuilder) adopt(v *newVolume) error {
-	v.restored = roaring64.New()
-
 	var none, s index.Slot
 	slot, ok, err := pb.reader.Next(v.old.Volume(), 0, pb.base.Number, &s)
 	for ; ok && err == nil; slot, ok, err = pb.reader.Next(v.old.Volume(), slot+1, pb.base.Number, &s) {
-		v.restored.Add(slot)
-		if err := pb.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+		if err := pb.restore(v, slot, &none, &s); err != nil {
 			return err
 		}
 	}
 	return err
+}
+
+// restore gives a slot its state at the base point. It keeps the pending entries within the memory
+// limit, because a branch can restore a whole volume.
+func (pb *pointBuilder) restore(v *newVolume, slot uint64, older, now *index.Slot) error {
+	v.restored.Add(slot)
+	if err := pb.intake.PutSlot(v.number, slot, older, nil, now); err != nil {
+		return err
+	}
+	if int64(pb.intake.Len()) < pb.opt.BuilderBytes {
+		return nil
+	}
+	return pb.flush()
 }
 
 // noteRestoredZeroes stores the zero blocks of the slots that branch has restored. A rebuild of the
@@ -89,13 +103,13 @@ func (pb *pointBuilder) adopt(v *newVolume) error {
 // the note must not name a block to which the point gives content.
 func (pb *pointBuilder) noteRestoredZeroes() error {
 	for _, v := range pb.order {
-		if v.restored == nil {
+		if v.restored.IsEmpty() {
 			continue
 		}
 		if err := pb.flush(); err != nil {
 			return err
 		}
-		if err := pb.noteZeroes(v.number, v.restored); err != nil {
+		if err := pb.noteZeroes(v.number, &v.restored); err != nil {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ type newVolume struct {
 	touched touchedRanges // ranges that the point changes, for error messages
 	old     *store.View   // content at the base point; nil if that lacks the volume
 
-	restored *roaring64.Bitmap // the slots that a branch has taken from the base point; otherwise nil
+	restored roaring64.Bitmap // the slots that a branch has taken from the base point
 	poison   poisonChange
 }
 
