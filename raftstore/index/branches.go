@@ -16,18 +16,18 @@ func branchBaseKey(p *Point) []byte {
 	return key
 }
 
-// markBase adds a keyBase record to the batch if p has brought back a volume of its base under a new
-// number. Only the base's record tells a rebuild the old number. base may be nil.
-func markBase(b writeBatch, p, base *Point) error {
+// keepBase copies the record of p's base to a keyBase key if p has brought back one of its volumes
+// under a new number. Only that record tells a rebuild the old number. base may be nil.
+func keepBase(b writeBatch, p, base *Point) error {
 	renumbered := func(old Volume) bool { return p.Find(old.ID) != nil && !p.has(&old) }
 	if base == nil || !p.isBranch() || !slices.ContainsFunc(base.Volumes, renumbered) {
 		return nil
 	}
-	return b.Set(branchBaseKey(base), nil, nil)
+	return b.Set(branchBaseKey(base), EncodePoint(base), nil)
 }
 
-// markStoredBase is markBase for a point whose base is in the index.
-func (t *Points) markStoredBase(b writeBatch, p *Point) error {
+// keepStoredBase is keepBase for a point whose base is in the index.
+func (t *Points) keepStoredBase(b writeBatch, p *Point) error {
 	if !p.isBranch() {
 		return nil
 	}
@@ -35,23 +35,41 @@ func (t *Points) markStoredBase(b writeBatch, p *Point) error {
 	if err != nil && !errors.Is(err, ErrNoPoint) {
 		return err
 	}
-	return markBase(b, p, base)
+	return keepBase(b, p, base)
 }
 
-// RebuildNeeds reports whether a rebuild of the later points needs the record of a deleted point: to
-// know where the history has branched, or which number a volume had before it came back.
-func (t *Points) RebuildNeeds(deleted *Point) (bool, error) {
-	if !deleted.isBranch() {
-		if _, err := t.kv.get(branchBaseKey(deleted)); errors.Is(err, pebble.ErrNotFound) {
-			return false, nil
-		} else if err != nil {
-			return false, err
+// KeptBases calls f for each record that keepBase has kept.
+func (t *Points) KeptBases(f func(base *Point)) error {
+	return t.kv.scan([]byte{keyBase}, func(_, value []byte) error {
+		base, err := DecodePoint(value)
+		if err == nil {
+			f(base)
 		}
+		return err
+	})
+}
+
+// ForRebuild returns the record of a deleted point that a rebuild of the later points needs, or
+// ErrNoPoint. A rebuild must know where the history has branched, and which number a volume had
+// before it came back. A point that was stored twice has two records, of which a kept one counts.
+func (t *Points) ForRebuild(deleted *Point) (*Point, error) {
+	needed := deleted
+	kept, err := t.kv.get(branchBaseKey(deleted))
+	switch {
+	case err == nil:
+		needed, err = DecodePoint(kept)
+	case errors.Is(err, pebble.ErrNotFound) && deleted.isBranch():
+		err = nil
+	case errors.Is(err, pebble.ErrNotFound):
+		err = ErrNoPoint
+	}
+	if err != nil {
+		return nil, err
 	}
 
 	newest, err := t.Newest(deleted.Group)
-	if errors.Is(err, ErrNoPoint) {
-		return false, nil
+	if err == nil && newest.Number <= deleted.Number {
+		err = ErrNoPoint
 	}
-	return err == nil && newest.Number > deleted.Number, err
+	return needed, err
 }

@@ -256,7 +256,7 @@ func (r *rebuild) write() error {
 			if err := r.d.Volumes.nameVolumes(r.batch, p); err != nil {
 				return err
 			}
-			if err := markBase(r.batch, p, points[p.Base]); err != nil {
+			if err := keepBase(r.batch, p, points[p.Base]); err != nil {
 				return fmt.Errorf("snapshot index: %w", err)
 			}
 		}

@@ -29,13 +29,22 @@ type volumeOf struct {
 // back.
 func (s *Store) Owners() (*Owners, error) {
 	o := &Owners{s: s, volumes: map[uint32]volumeOf{}, Groups: map[uint32]ident.GroupID{}}
-	same := map[volumeOf][]uint32{}
-	err := s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
+	same, inKeptBase := map[volumeOf][]uint32{}, map[uint32]bool{}
+	err := s.Index.Points.KeptBases(func(base *index.Point) {
+		for _, v := range base.Volumes {
+			inKeptBase[v.Number] = true
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	err = s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
 		o.Groups[v.Number] = g
 		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point
-		// uses stay in their pack, because rebuilding the index needs the point records next to
-		// them.
-		if entries || s.Opt.HasBucket {
+		// uses stay in their pack, unless a kept record has that number. Rebuilding the index
+		// otherwise needs the point records next to them.
+		if entries || s.Opt.HasBucket || inKeptBase[v.Number] {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)

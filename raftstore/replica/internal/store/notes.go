@@ -122,14 +122,10 @@ func (n *notes) record(payload []byte) error {
 
 	q, err := n.s.Index.Points.Point(p.Group, p.Number)
 	if IsNoPoint(err) {
-		if needed, err := n.s.Index.Points.RebuildNeeds(p); err != nil || !needed {
-			return err
-		}
-		return n.addPoint(p)
+		q, err = n.s.Index.Points.ForRebuild(p)
 	}
-
 	if err != nil || q.Point != p.Point {
-		return err
+		return IgnoreNoPoint(err)
 	}
 	return n.addPoint(q)
 }
