@@ -98,8 +98,7 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 }
 
 // numberBetween returns the number that a volume gets at the inserted point p. The next point's
-// number takes precedence, because a rebuild would derive that point from the inserted one if the two
-// differed.
+// number takes precedence, because the two points can then share entries.
 func (d *DB) numberBetween(p *Point, id ident.VolumeID, before, next *Point) (uint32, error) {
 	if v := next.Find(id); v != nil {
 		return v.Number, nil

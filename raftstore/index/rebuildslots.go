@@ -56,7 +56,7 @@ func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 }
 
 // branch is a point that does not simply continue from its predecessor: either it builds on an
-// older point, or the volume has a different number in it.
+// older point, or the volume starts empty in it.
 type branch struct {
 	number uint64 // the point's number
 	volume uint32 // the volume's number at the point
@@ -81,7 +81,10 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 		if p.Base == 0 {
 			t.from = 0
 		}
-		if p.Number > r.newestInBucket[g] && (p.isBranch() || t.from != t.volume) {
+
+		// Consecutive points have different numbers only if one of them was inserted. Each then
+		// continues the entries of its own number.
+		if p.Number > r.newestInBucket[g] && (p.isBranch() || t.from == 0) {
 			out = append(out, t)
 		}
 	}

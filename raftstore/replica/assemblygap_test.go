@@ -72,6 +72,37 @@ func TestDeletedPointReturnsBetweenAssembledOnes(t *testing.T) {
 	j.checkNothingLeaks()
 }
 
+// The record of the deleted point before an assembled one has another number for a volume, and its
+// blocks are gone. The assembled point has a block only from an earlier one with its own number.
+func TestRebuildOfAnAssembledPointAfterADeletedOne(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 62, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+	j.closePacks()
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	early := j.commitSlot(v, 0)
+	j.commit(time.Second) // without this record, a rebuild cannot derive deleted from early
+	j.closePacks()
+
+	j.src.volumes[0].write(0, j.src.random(index.SlotBytes)) // which keeps the pack with the record
+	deleted := j.commit(time.Second)
+	j.closePacks()
+
+	late := j.commitSlot(v, 1)
+	j.src.dropVolume(1)
+	last := j.commit(time.Second)
+	j.keep(j.src, first, last)
+	j.awaitGone(early)
+	j.awaitGone(deleted)
+
+	j.keepAssembled(early, first, early, last)
+	j.keepAssembled(late, first, early, late, last)
+	j.closePacks()
+	j.must(j.deleter.DeleteDead())
+	j.loseIndex()
+	j.checkEach([]*sourcePoint{first, early, late, last})
+}
+
 // A point is assembled behind such a gap. It hides an entry from before the gap, which only it and
 // later points could see.
 func TestAssemblyBehindAPointWithAnotherVolumeNumber(t *testing.T) {
