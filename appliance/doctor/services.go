@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/witness"
 	"github.com/weirstor/weir/appliance/setup/service"
@@ -62,7 +61,8 @@ func examineService(ctx context.Context, role service.Role) []Finding {
 }
 
 // ExamineInSandbox runs the checks whose results depend on the user and the sandbox of a service.
-func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
+// pairDir is where a gateway keeps its own state in a pair.
+func ExamineInSandbox(ctx context.Context, role service.Role, pairDir string) []Finding {
 	var r report
 	c := config.Default()
 	if err := c.ReadFile(role.ConfigFile()); err != nil {
@@ -80,7 +80,7 @@ func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
 	r.limits()
 	r.ports(c)
 	if role.IsGateway() {
-		r.providers(ctx, c)
+		r.providers(ctx, c, pairDir)
 	}
 
 	r.access(ctx, c)
@@ -92,11 +92,11 @@ func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
 
 // providers checks that a gateway can connect to at least one node. Until its first resync has
 // ended, the secondary of a pair knows only the addresses from its join.
-func (r *report) providers(ctx context.Context, c config.Config) {
-	given := slices.Concat(c.Providers, pair.JoinedProviders(filepath.Join(c.Data, daemon.PairDir)))
+func (r *report) providers(ctx context.Context, c config.Config, pairDir string) {
+	given := slices.Concat(c.Providers, pair.JoinedProviders(pairDir))
 
 	var first error
-	for _, address := range witness.Addresses(given, c.Data, daemon.GatewayCertsDir(c)) {
+	for _, address := range witness.Addresses(given, c.Data, cmp.Or(c.Certs, filepath.Join(c.Data, "certs"))) {
 		attempt, cancel := context.WithTimeout(ctx, peerTimeout)
 		conn, err := dial.TCP(attempt, address)
 		cancel()

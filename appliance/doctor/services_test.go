@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"os"
@@ -12,7 +13,6 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/link"
-	"github.com/weirstor/weir/appliance/pair/pairservice"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -43,6 +43,8 @@ func listenOnLoopback(t *testing.T) net.Listener {
 	return l
 }
 
+func pairDir(c config.Config) string { return filepath.Join(c.Data, "pair") }
+
 // joinPair makes the empty data directory of c the secondary of a pair whose provider is node.
 func joinPair(t *testing.T, c config.Config, node string) {
 	l, p := listenOnLoopback(t), primary{secret: strings.Repeat("s", link.SecretBytesMin), node: node}
@@ -50,8 +52,14 @@ func joinPair(t *testing.T, c config.Config, node string) {
 	go func() { served <- link.Serve(t.Context(), l, link.NewKey(), 0, p) }()
 	t.Cleanup(func() { check(t, <-served) })
 
+	opt := pair.Options{
+		Data:        c.Data,
+		Dir:         pairDir(c),
+		AddressHook: func(netip.Prefix) func(context.Context, bool) error { return nil },
+	}
+
 	token := link.Token{Primary: netip.MustParseAddrPort(l.Addr().String()), Address: netip.MustParsePrefix("127.0.0.50/8"), Secret: p.secret}
-	_, err := pair.Join(t.Context(), pairservice.Options(c, "", nil, nil), token, "")
+	_, err := pair.Join(t.Context(), opt, token, "")
 	check(t, err)
 }
 
@@ -64,7 +72,7 @@ func TestProviderOfASecondaryDuringItsFirstResync(t *testing.T) {
 	expect := func(level, text string) {
 		t.Helper()
 		var r report
-		r.providers(t.Context(), c)
+		r.providers(t.Context(), c, pairDir(c))
 		if got := worst(t, r.findings, "ports", text); got != level {
 			t.Errorf("the level is %q, want %q", got, level)
 		}
@@ -87,7 +95,7 @@ func TestProviderThatAGatewayHasLearned(t *testing.T) {
 	check(t, certs.SaveMembers(durable.Files{}, c.Data, []string{node.Addr().String()}))
 
 	var r report
-	r.providers(t.Context(), c)
+	r.providers(t.Context(), c, pairDir(c))
 	if got := worst(t, r.findings, "ports", node.Addr().String()); got != OK {
 		t.Errorf("the level is %q", got)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/doctor"
 	"github.com/weirstor/weir/appliance/setup/service"
@@ -35,7 +36,8 @@ func DoctorCommand() *cobra.Command {
 		Example: "  weir doctor\n  weir doctor --data /var/lib/weir --peer p1.example:8480",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if sandbox != "" {
-				return output.Print(c, true, doctor.ExamineInSandbox(c.Context(), service.Role(sandbox)), nil)
+				role := service.Role(sandbox)
+				return output.Print(c, true, doctor.ExamineInSandbox(c.Context(), role, appliance.PairDir(role.Data())), nil)
 			}
 
 			opt.Config = config.Default()
