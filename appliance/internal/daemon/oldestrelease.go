@@ -47,8 +47,15 @@ func (s *Process) MarkKeyed() error {
 // appliance on trial does. The cluster must not create its leaf key meanwhile.
 func (s *Process) MayGoBack() bool { return s.OnAppliance() && !s.versionSettled.Load() }
 
-// versionPoll is the interval at which an appliance's daemon asks for the versions on its system disk.
-const versionPoll = 5 * time.Second
+const (
+	// versionPoll is the pause after which an appliance's daemon asks again for the versions on its
+	// system disk.
+	versionPoll = 5 * time.Second
+
+	// versionTimeout is long, because maintenance has a low priority, and completes even a request
+	// that was given up. On a busy appliance, such requests would pile up.
+	versionTimeout = 2 * time.Minute
+)
 
 // WatchVersion keeps MayGoBack up to date until the process closes, or its data is keyed.
 func (s *Process) WatchVersion() {
@@ -70,7 +77,7 @@ func (s *Process) WatchVersion() {
 // nextVersionIsRunning reports whether the appliance has confirmed the running version, and neither
 // a rollback nor an update is pending.
 func (s *Process) nextVersionIsRunning(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, versionPoll)
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
 
 	system, err := client.Do(ctx, client.OnSocket(s.SystemSocket()), calls.GetSystem, calls.None{})
