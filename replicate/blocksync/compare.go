@@ -83,6 +83,10 @@ func batches(set *roaring64.Bitmap, n int) iter.Seq[[]int64] {
 // batchesInFlight keeps the disk, the link and the node busy at the same time.
 const batchesInFlight = 4
 
+// limitedBlocks is the size of a request for which the node reads content within a time limit,
+// possibly from a slow bucket.
+const limitedBlocks = compareBlocks / batchesInFlight
+
 // Compare reads all of a disk, except for its holes. progress is called with the bytes compared so
 // far, one call at a time.
 func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(done int64)) (*Difference, error) {

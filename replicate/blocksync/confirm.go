@@ -34,7 +34,7 @@ func (s *Source) addCollisions(ctx context.Context, b *Batch, hash hashFunc) err
 	}
 
 	var colliding []int64
-	for _, part := range unproven.chunks(compareBlocks) {
+	for _, part := range unproven.chunks(limitedBlocks) {
 		found, err := s.colliding(ctx, part, hash)
 		if err != nil {
 			return err

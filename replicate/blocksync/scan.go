@@ -173,8 +173,8 @@ func (s *Source) plan(ctx context.Context, c Comparison) iter.Seq[*Batch] {
 		if confirms := c.Confirm != nil && !s.scheme.Keyed(); confirms || c.Reads || c.Mode != Stored {
 			most = compareBlocks
 		}
-		if c.Mode == Readable { // these calls have a time limit, and may read from a slow bucket
-			most /= batchesInFlight
+		if c.Mode == Readable {
+			most = limitedBlocks
 		}
 
 		for next, end := int64(0), blockdiff.Blocks(c.Size); next < end; {
