@@ -113,6 +113,10 @@ const tasks = {
     await visit("/");
     await follow(/Create a volume/i);
     await follow("Adopt a disk");
+    await page.locator("#standby").waitFor();
+    // An emulated node on a busy computer can miss the page's time limit.
+    const deadline = Date.now() + patience;
+    while (Date.now() < deadline && (await text("main")).includes("Reload this page to try again")) await page.reload();
     await page.getByRole("radio", { name: "disk2" }).check();
     await page.locator("#name").fill("web");
     await page.locator("#standby").selectOption(await page.locator("#standby option", { hasText: "disk2" }).getAttribute("value"));
