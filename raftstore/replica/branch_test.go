@@ -14,9 +14,9 @@ type branching struct {
 	src *source
 }
 
-// write commits new content for the first block.
+// write commits new content for the first two blocks.
 func (b branching) write() *sourcePoint {
-	b.src.volumes[0].write(0, b.src.random(leaf.BlockSize))
+	b.src.volumes[0].write(0, b.src.random(2*leaf.BlockSize))
 	return b.ingest(b.src)
 }
 
