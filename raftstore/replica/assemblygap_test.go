@@ -103,8 +103,8 @@ func TestRebuildOfAnAssembledPointAfterADeletedOne(t *testing.T) {
 	j.checkEach([]*sourcePoint{first, early, late, last})
 }
 
-// A point is assembled behind such a gap. It hides an entry from before the gap, which only it and
-// later points could see.
+// A point is assembled after one that has another number for a volume. It must replace the older
+// entry of a slot, because no point can see that entry afterwards.
 func TestAssemblyBehindAPointWithAnotherVolumeNumber(t *testing.T) {
 	j := newJournaled(t, vfs.NewMem(), 60, nil)
 	first := j.commitSlot(j.src.volumes[0], 0)

@@ -83,8 +83,8 @@ func batches(set *roaring64.Bitmap, n int) iter.Seq[[]int64] {
 // batchesInFlight keeps the disk, the link and the node busy at the same time.
 const batchesInFlight = 4
 
-// limitedBlocks is the size of a request for which the node reads content within a time limit,
-// possibly from a slow bucket.
+// limitedBlocks is the number of blocks in a request that makes the node read their content. It is
+// small, because the call has a time limit, and the content may be in a slow bucket.
 const limitedBlocks = compareBlocks / batchesInFlight
 
 // Compare reads all of a disk, except for its holes. progress is called with the bytes compared so

@@ -52,8 +52,8 @@ const (
 	// system disk.
 	versionPoll = 5 * time.Second
 
-	// versionTimeout is long, because maintenance has a low priority, and completes even a request
-	// that was given up. On a busy appliance, such requests would pile up.
+	// versionTimeout is long, because the maintenance service runs at a low priority and finishes
+	// even abandoned requests. With a short timeout, they would pile up on a busy appliance.
 	versionTimeout = 2 * time.Minute
 )
 

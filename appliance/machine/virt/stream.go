@@ -26,8 +26,8 @@ const (
 // deadlock.
 //
 // After the reply that opens the connection, the filter reads nothing until the client has recorded
-// its success. If the client saw the end of the connection before that, it would take the connection
-// for open forever.
+// its success. If the client saw the end of the connection before that, it would report the connection
+// as open forever.
 type streamFilter struct {
 	net.Conn
 	unread  []byte             // packets that are ready for the client
