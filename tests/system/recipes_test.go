@@ -64,8 +64,15 @@ func qemuNBDOptions(t *testing.T, d *harness.Daemon, volume string) string {
 	return regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(recipe(t, d, volume, "QEMU")[0])
 }
 
-// QEMU starts with the printed options over TCP, over TLS with Weir's generated certificates, and
-// over a Unix socket whose path contains shell metacharacters.
+// qemuNodeName returns the name of the block node that printed options define.
+func qemuNodeName(options string) string {
+	_, rest, _ := strings.Cut(options, "node-name=")
+	name, _, _ := strings.Cut(rest, ",")
+	return name
+}
+
+// One QEMU starts with the printed options of several disks: over TCP, over TLS with Weir's
+// generated certificates, and over a Unix socket whose path contains shell metacharacters.
 //
 //weir:extra
 func TestPrintedOptionsOfQEMU(t *testing.T) {
@@ -100,11 +107,17 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 				}
 			}
 
-			for _, volume := range []string{"v_1", "big", "v_1@one"} {
-				lines := recipe(t, d, volume, "QEMU")
-				out := run(t, ctx, "env", "HOME="+home, "sh", "-ec", "(echo 'info block'; echo 'qemu-io weir0 \"read 0 4k\"'; echo quit) | "+
-					"qemu-system-x86_64 -m 64 -display none -S -monitor stdio "+strings.Join(lines, " "))
-				wants(t, out, "weir0", "read 4096/4096 bytes")
+			exports := []string{"v_1", "big", "v_1@one"}
+			var options, reads string
+			for _, export := range exports {
+				printed := recipe(t, d, export, "QEMU")[0]
+				options += " " + printed
+				reads += `echo 'qemu-io ` + qemuNodeName(printed) + ` "read 0 4k"'; `
+			}
+
+			out := run(t, ctx, "env", "HOME="+home, "sh", "-ec", "("+reads+"echo quit) | qemu-system-x86_64 -m 64 -display none -S -monitor stdio"+options)
+			if n := strings.Count(out, "read 4096/4096 bytes"); n != len(exports) {
+				t.Errorf("QEMU has read %d of %d disks:\n%s", n, len(exports), out)
 			}
 		})
 	}

@@ -131,7 +131,7 @@ func TestPrintedStepsOfQEMU(t *testing.T) {
 			})
 
 			h.writeThroughRestart(func(command string) {
-				enter(`qemu-io -d /machine/peripheral/weir0-disk/virtio-backend "` + command + `"`)
+				enter(`qemu-io -d /machine/peripheral/` + qemuNodeName(r.Lines[0]) + `-disk/virtio-backend "` + command + `"`)
 			})
 
 			removeDevice, closeDisk := r.Detach[1], r.Detach[2] // the first line is a comment

@@ -1,6 +1,8 @@
 package hostconfig
 
 import (
+	"fmt"
+	"hash/crc32"
 	"net/url"
 	"strings"
 
@@ -135,12 +137,18 @@ func (a *attachment) disk() machinedef.Disk {
 // pkiDir is where libnbd looks for certificates. The generated options make QEMU use it too.
 const pkiDir = "$HOME/.pki/libnbd"
 
-// The QEMU options for an NBD server with TLS: tlsObject is given once, and tlsOption for each
-// disk.
-const (
-	tlsObject = `-object tls-creds-x509,id=weir-tls,endpoint=client,dir="` + pkiDir + `"`
-	tlsOption = ",tls-creds=weir-tls"
-)
+// tlsOptions returns the QEMU options for an NBD server with TLS: an object whose id begins with
+// owner, and the option by which a disk refers to that object.
+func tlsOptions(owner string) (object, option string) {
+	return "-object tls-creds-x509,id=" + owner + `-tls,endpoint=client,dir="` + pkiDir + `"`, ",tls-creds=" + owner + "-tls"
+}
+
+// node returns the name of the export's block node in QEMU, with which its other ids begin. Each
+// export has its own, so that one VM can attach several. The name is a hash, because QEMU accepts
+// only 31 characters and no @.
+func (a *attachment) node() string {
+	return fmt.Sprintf("weir-%08x", crc32.ChecksumIEEE([]byte(a.export)))
+}
 
 // nbdRecipes returns the recipes for attaching over NBD.
 func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
@@ -167,22 +175,24 @@ func (a *attachment) qemu(uri string, tls bool) api.AttachRecipe {
 	var object, creds string
 	if tls {
 		r.On += "; the files ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
-		object, creds = tlsObject+" ", tlsOption
+		object, creds = tlsOptions(a.node())
+		object += " "
 	}
-	r.Lines = []string{object + a.blockdev("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds)}
+	r.Lines = []string{object + a.blockdev("driver=nbd,node-name="+a.node()+","+nbdOptions(uri)+creds)}
 	return r
 }
 
-// blockdev returns QEMU's options for a disk on the node weir0, which the given options define.
+// blockdev returns QEMU's options for a disk on the block node that the given options define.
 func (a *attachment) blockdev(options string) string {
-	return "-blockdev " + shell.Word(options+",discard=unmap,auto-read-only=on") + " -device virtio-blk-pci,id=weir0-disk,drive=weir0" + sectorOptions(a.disk())
+	device := fmt.Sprintf("virtio-blk-pci,id=%s-disk,drive=%[1]s", a.node())
+	return "-blockdev " + shell.Word(options+",discard=unmap,auto-read-only=on") + " -device " + device + sectorOptions(a.disk())
 }
 
 func (a *attachment) detachFromQEMU() []string {
 	if a.outdated {
 		return []string{"# Power the VM off, and remove the old options from its command line."}
 	}
-	return []string{"# Shut the VM down. Or unmount the disk in the guest, and enter in QEMU's monitor:", "device_del weir0-disk", "drive_del weir0"}
+	return []string{"# Shut the VM down. Or unmount the disk in the guest, and enter in QEMU's monitor:", "device_del " + a.node() + "-disk", "drive_del " + a.node()}
 }
 
 // libvirt returns the disk element for a libvirt domain.

@@ -67,7 +67,7 @@ func TestDomainOverTLS(t *testing.T) {
 	text, err := m.DomainXML()
 	wantInOrder(t, text, err, `tls="yes"`)
 	text, err = m.CommandLine()
-	wantInOrder(t, text, err, tlsObject, tlsOption)
+	wantInOrder(t, text, err, "-object tls-creds-x509,id=weir-tls,", ",tls-creds=weir-tls")
 }
 
 func TestDomainRefusesAmbiguousURI(t *testing.T) {

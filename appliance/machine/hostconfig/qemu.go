@@ -41,7 +41,8 @@ func (m *Machine) CommandLine() (string, error) {
 		parts = append(parts, "-device vmgenid")
 	}
 	if slices.ContainsFunc(m.volumes(), func(volume string) bool { return m.Disks[volume].usesTLS() }) {
-		parts = append(parts, tlsObject)
+		object, _ := tlsOptions(sharedOwner)
+		parts = append(parts, object)
 	}
 
 	parts = slices.Concat(parts, m.firmwareOptions(), m.deviceOptions())
@@ -170,10 +171,14 @@ func identityOptions(d machinedef.Disk) (options string) {
 	return options
 }
 
+// sharedOwner begins the id of the TLS object that all disks of a machine share.
+const sharedOwner = "weir"
+
 func blockdevOptions(d Disk) string {
 	switch {
 	case d.usesTLS():
-		return "driver=nbd," + nbdOptions(d.Place) + tlsOption
+		_, option := tlsOptions(sharedOwner)
+		return "driver=nbd," + nbdOptions(d.Place) + option
 	case d.Kind == NBD:
 		return "driver=nbd," + nbdOptions(d.Place)
 	case d.NeedsPageCache():
