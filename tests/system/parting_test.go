@@ -123,22 +123,24 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	}
 }
 
-// heal reconnects nodes, after checking that each cut has dropped some packets.
+// heal reconnects nodes, after checking that their cuts have dropped some packets. One cut may have
+// dropped none, because a gateway sends nothing to a follower while it knows the leader.
 func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 	t.Helper()
-	for _, name := range names {
-		testenv.Eventually(t, "something is kept from passing", func() error {
-			dropped, err := n.net.Dropped(ctx, name)
-			if err == nil && dropped == 0 {
-				err = fmt.Errorf("nothing at %s", name)
+	testenv.Eventually(t, "a cut has dropped packets", func() error {
+		for _, name := range names {
+			if dropped, err := n.net.Dropped(ctx, name); err != nil || dropped > 0 {
+				return err
 			}
-			return err
-		})
+		}
+		return fmt.Errorf("none at %v", names)
+	})
+
+	for _, name := range names {
 		if err := n.net.Heal(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-
 	n.tookEffect()
 }
 
