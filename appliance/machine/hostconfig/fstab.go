@@ -109,8 +109,9 @@ func findEntries(unit string) []string {
 const (
 	// unmountEntries succeeds if the file systems of those lines are not mounted any more. Another
 	// disk may be mounted at the same directory, so it first compares the devices that still exist.
-	unmountEntries = `echo "$entries" | ( while read -r line source flags dir; do ` +
-		`[ -e "$source" ] || source=; ! findmnt ${source:+-S "$source"} -M "${dir:-none}" >/dev/null || umount "$dir" || exit; done )`
+	// It checks again if umount fails, because systemd also unmounts a disk whose device has gone.
+	unmountEntries = `echo "$entries" | ( unmounted() { ! findmnt ${source:+-S "$source"} -M "${dir:-none}" >/dev/null; }; ` +
+		`while read -r line source flags dir; do [ -e "$source" ] || source=; unmounted || umount "$dir" || unmounted || exit; done )`
 
 	// removeVolumes succeeds if the logical volumes are inactive. They would otherwise keep their
 	// cache and their dead disk after the next attachment. LVM's own commands need a readable disk.

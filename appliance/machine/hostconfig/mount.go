@@ -97,7 +97,8 @@ func (a *attachment) unmount() []string {
 		return []string{unmountEntries}
 	}
 
-	commands := []string{`{ ! grep -qF " $dir " /proc/mounts || umount "$dir"; }`}
+	const unmounted = `! grep -qF " $dir " /proc/mounts` // checked twice, as in unmountEntries
+	commands := []string{"{ " + unmounted + ` || umount "$dir" || ` + unmounted + "; }"}
 	if a.readOnly {
 		commands = append(commands, a.removeOverlay())
 	}
