@@ -122,10 +122,16 @@ func (n *node) awaitGone(p *sourcePoint) {
 
 func byNumber(a, b *sourcePoint) int { return int(a.entry.Number) - int(b.entry.Number) }
 
+// isBranch reports whether p is built on a point other than the one with the preceding number.
+func (s *source) isBranch(p *sourcePoint) bool {
+	i := slices.Index(s.points, p)
+	return i > 0 && p.entry.Commit.Previous != s.points[i-1].point
+}
+
 // branchesFrom reports whether a point other than the next one is built on base.
 func (s *source) branchesFrom(base *sourcePoint) bool {
 	return slices.ContainsFunc(s.points, func(p *sourcePoint) bool {
-		return p.entry.Commit.Previous == base.point && p.entry.Number != base.entry.Number+1
+		return p.entry.Commit.Previous == base.point && s.isBranch(p)
 	})
 }
 
@@ -173,7 +179,7 @@ func journalWalk(t *testing.T, seed uint64) {
 		for range 2 {
 			wanted := src.points[1+rng.IntN(len(src.points)-1)]
 			found := j.find(wanted) == wanted
-			if !found && !branches { // a branch abandons a timeline
+			if !found && !src.isBranch(wanted) { // the journal has no record of a branch's first point
 				t.Fatalf("the journal lacks point %d", wanted.entry.Number)
 			}
 
