@@ -2,6 +2,7 @@ package blocksync
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,7 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // distantNode answers each call after one second of a synctest bubble, whose clock therefore counts
@@ -45,4 +48,38 @@ func TestBatchIsComparedInFewRoundTrips(t *testing.T) {
 			t.Errorf("%d requests took %d sequential calls", sumBlocks/compareBlocks, calls)
 		}
 	})
+}
+
+// slowNode reaches its time limit if a request for sums covers more than limitedBlocks.
+type slowNode struct {
+	*tableNode
+	summed int64 // blocks
+}
+
+func (n *slowNode) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if r, ok := request.(*rpc.SumBlocksRequest); ok {
+		runs, err := decodeRuns(r.GetBlocks(), limitedBlocks)
+		if err != nil {
+			return fmt.Errorf("the request covers more than %d blocks: %w", limitedBlocks, err)
+		}
+		n.summed += runs.Len()
+	}
+	return n.tableNode.Invoke(ctx, method, request, reply)
+}
+
+// The node reads the content of all blocks in a confirming request, and has a time limit for that.
+func TestConfirmingRequestsAreLimited(t *testing.T) {
+	node := &slowNode{tableNode: &tableNode{index: filledTable(t, compareBlocks)}}
+	source := SourceAt(node, ident.Point{}, chain.VolumeState{Size: node.index.size()}, nil)
+	hash := func(_ context.Context, _ leaf.Scheme, blocks []int64) ([]leaf.Leaf, error) {
+		return node.index[blocks[0]:][:len(blocks)], nil
+	}
+
+	b := &Batch{Blocks: sequence(0, compareBlocks), Have: node.index}
+	if err := source.addCollisions(t.Context(), b, hash); err != nil {
+		t.Fatal(err)
+	}
+	if node.summed != compareBlocks || len(b.Data) > 0 {
+		t.Errorf("%d of %d blocks were confirmed, and %d differ", node.summed, compareBlocks, len(b.Data))
+	}
 }
