@@ -177,3 +177,35 @@ func TestAssemblyAroundTheAbsenceOfAVolume(t *testing.T) {
 	j.checkEach([]*sourcePoint{first, early, absent, last})
 	j.checkNothingLeaks()
 }
+
+// The point before an assembled one has another number for a volume. Under the assembled point's own
+// number, the packs still have the frames of a deleted point, which a rebuild applies too.
+func TestAssembledPointOverridesTheFramesOfADeletedOne(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 63, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	base, deleted := j.commitSlot(v, 0), j.commitSlot(v, 1)
+	v.zero(index.SlotBytes, index.SlotBytes)
+	zeroed, late := j.commit(time.Second), j.commitSlot(v, 2)
+	j.src.dropVolume(1)
+	absent := j.commit(time.Second)
+
+	j.src.back(base)
+	returned := j.commit(time.Second)
+	j.keep(j.src, first, returned)
+	j.awaitGone(absent)
+
+	// deleted and late get the number of returned. zeroed gets a new one, because absent follows it.
+	j.keepAssembled(deleted, first, deleted, returned)
+	j.keepAssembled(absent, first, deleted, absent, returned)
+	j.keepAssembled(zeroed, first, deleted, zeroed, absent, returned)
+	j.keep(j.src, first, zeroed, returned)
+	j.awaitGone(deleted)
+	j.awaitGone(absent)
+	j.keepAssembled(late, first, zeroed, late, returned)
+
+	j.loseIndex()
+	j.checkEach([]*sourcePoint{first, zeroed, late, returned})
+	j.checkNothingLeaks()
+}

@@ -303,8 +303,9 @@ func (v *insertedVolume) visitSlot(
 		block := storepack.Block{Index: uint8(i), Leaf: base[i].Leaf, Class: base[i].Class}
 
 		// A block is stored if the overlay has changed it, or if the index would otherwise give the
-		// point other content than the base has.
-		if v.content.changed(number) || block.Leaf != current[i].Leaf {
+		// point other content than the base has. If the volume does not continue, the overlay does not
+		// know which blocks the deleted points with its number have changed, so all are stored.
+		if v.content.changed(number) || block.Leaf != current[i].Leaf || !v.insertion.Continues(v.volume) {
 			if err := v.readBlock(number, &block); err != nil {
 				return err
 			}
