@@ -209,3 +209,27 @@ func TestAssembledPointOverridesTheFramesOfADeletedOne(t *testing.T) {
 	j.checkEach([]*sourcePoint{first, zeroed, late, returned})
 	j.checkNothingLeaks()
 }
+
+// A block is written and then zeroed. The point that has zeroed it is assembled first, under a new
+// volume number, and so has no frame for the block.
+func TestAssembledBlockDoesNotReachTheNextPoint(t *testing.T) {
+	j := newJournaled(t, vfs.NewMem(), 64, nil)
+	first := j.commitSlot(j.src.volumes[0], 0)
+
+	v := j.src.addVolume(4 * index.SlotBytes)
+	early, written := j.commitSlot(v, 0), j.commitSlot(v, 1)
+	v.zero(index.SlotBytes, index.SlotBytes)
+	zeroed := j.commit(time.Second)
+	j.src.dropVolume(1)
+	last := j.commit(time.Second)
+	j.keep(j.src, first, last)
+	j.awaitGone(zeroed)
+
+	j.keepAssembled(early, first, early, last)
+	j.keepAssembled(zeroed, first, early, zeroed, last)
+	j.keepAssembled(written, first, early, written, zeroed, last)
+
+	j.loseIndex()
+	j.checkEach([]*sourcePoint{first, early, written, zeroed, last})
+	j.checkNothingLeaks()
+}

@@ -407,14 +407,9 @@ func (v *insertedVolume) add(content *slotContent) error {
 	return v.putEntries()
 }
 
-// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. If
-// the volume does not continue from the previous point, it may have started empty after the
-// inserted one, and then no frame says so.
+// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. No
+// frame may say so yet, because the blocks may never have had content under this volume number.
 func (v *insertedVolume) noteZeroes(content *slotContent) error {
-	if v.insertion.Continues(v.volume) {
-		return nil
-	}
-
 	var later index.Slot
 	number, err := v.insertion.Later(content.r, v.volume, content.slot, &later)
 	if err != nil {
