@@ -303,8 +303,9 @@ func (v *insertedVolume) visitSlot(
 		block := storepack.Block{Index: uint8(i), Leaf: base[i].Leaf, Class: base[i].Class}
 
 		// A block is stored if the overlay has changed it, or if the index would otherwise give the
-		// point other content than the base has.
-		if v.content.changed(number) || block.Leaf != current[i].Leaf {
+		// point other content than the base has. If the volume does not continue, the overlay does not
+		// know which blocks the deleted points with its number have changed, so all are stored.
+		if v.content.changed(number) || block.Leaf != current[i].Leaf || !v.insertion.Continues(v.volume) {
 			if err := v.readBlock(number, &block); err != nil {
 				return err
 			}
@@ -406,14 +407,9 @@ func (v *insertedVolume) add(content *slotContent) error {
 	return v.putEntries()
 }
 
-// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. If
-// the volume does not continue from the previous point, it may have started empty after the
-// inserted one, and then no frame says so.
+// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. No
+// frame may say so yet, because the blocks may never have had content under this volume number.
 func (v *insertedVolume) noteZeroes(content *slotContent) error {
-	if v.insertion.Continues(v.volume) {
-		return nil
-	}
-
 	var later index.Slot
 	number, err := v.insertion.Later(content.r, v.volume, content.slot, &later)
 	if err != nil {
