@@ -1,6 +1,7 @@
 package failbackservice
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -81,7 +82,7 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 // device or an export would be refused the second time, because its state does not survive a
 // detachment. It is added once with the policy erase, if all nodes know that.
 func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, report func(api.Progress)) error {
-	temporary := derivedID(o, spec.GetNode()+spec.GetPlace())
+	temporary := temporaryID(o, spec)
 	id, err := groupID(o.Group)
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.
 			err = errors.New(disks[i].Error)
 		case disks[i].State != "clean":
 			report(api.Progress{Done: int64(disks[i].Changed), Total: int64(disks[i].Change)})
-		case disks[i].ID != temporary.String():
+		case !isTemporary(disks[i].ID, temporary):
 			return nil
 		default:
 			if err = cluster.PromoteDisk(ctx, n.Cluster, migrate.Disk{
@@ -131,6 +132,23 @@ func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.
 			return err
 		}
 	}
+}
+
+// temporaryPrefix is the number of bytes that the temporary IDs of one disk have in common.
+const temporaryPrefix = 8
+
+// temporaryID returns an ID for a disk while it has the policy resync. Each attempt needs another
+// one, because a node refuses a disk under the ID under which it was detached.
+func temporaryID(o failback.Order, spec *rpc.Disk) ident.UUID {
+	id, prefix := ident.NewUUID(), derivedID(o, spec.GetNode()+spec.GetPlace())
+	copy(id[:], prefix[:temporaryPrefix])
+	return id
+}
+
+// isTemporary reports whether id is the temporary ID of any attempt, given that of one attempt.
+func isTemporary(id string, temporary ident.UUID) bool {
+	parsed, err := ident.ParseUUID(id)
+	return err == nil && bytes.HasPrefix(parsed[:], temporary[:temporaryPrefix])
 }
 
 func (n nodeTasks) addDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, id ident.UUID, policy disk.Policy) error {
