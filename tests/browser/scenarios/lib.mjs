@@ -151,10 +151,11 @@ export async function accessible(page, what) {
   if (over > 0) throw new Error(`${what}: wider than a phone by ${over} pixels`);
 }
 
-// plain checks that a page of a site with only machines shows no internals. Closed details, commands and paths may have them.
+// plain checks that a page of a site with only machines shows no internals. Closed details, commands and paths may have them,
+// and a node that protects nothing yet may offer to create a volume.
 export async function plain(page) {
   let text = await page.locator("body").innerText();
-  for (const code of await page.locator("pre, code").allInnerTexts()) text = text.replace(code, "");
+  for (const code of await page.locator("pre, code, .card.next:has(#source-0)").allInnerTexts()) text = text.replace(code, "");
   const found = text.match(/.*(?<![\w/])([Gg]roups?|[Vv]olumes?|epochs?|[Pp]oint \d+(?![:-])|[A-Z][a-z]+([A-Z][a-z]+)+|[a-z]+_[a-z_]+)\b.*/g);
   if (found) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
 }
