@@ -61,7 +61,10 @@ func TestLifeCycleUnderKVM(t *testing.T) {
 
 	source.run("systemctl start weir-gateway")
 	standby.run("weir failback --plan site")
-	source.run("weir failback --plan site --yes")
+
+	// An emulated host can take over a minute to start a VM. The command then stops waiting.
+	source.run("weir failback --plan site --yes 2>&1 | tee /tmp/out || grep 'may be running at neither site' /tmp/out")
+	standby.awaitSlowly("weir failback --plan site --status | grep 'run at home, and are protected'")
 	source.expectGuest(5, 1)
 	source.run("weir snapshot create db-vda@home")
 	standby.run("weir snapshot export db-vda@home /root/home.raw; od -An -j512 -N2 -tx1 /root/home.raw", " 01 05\n")

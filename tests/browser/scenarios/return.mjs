@@ -69,6 +69,7 @@ await scenario(async () => {
   });
 
   await step("one failback with one confirmation at each site returns all volumes", node, async () => {
+    await home.goto("about:blank"); // its page would open the login by itself, and interrupt the one below
     await ask("start the home");
     await login(home, "admin");
     await sees(home, "#health", "to bring all volumes of gw1 home");
