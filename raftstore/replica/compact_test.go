@@ -21,6 +21,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // seal closes the active store pack, so that packs stay small and can be compacted.
@@ -39,16 +40,14 @@ func (n *node) compact() {
 	}
 }
 
-// checkCounts compares the counts of every pack with a recount from all slot entries.
+// checkCounts compares the counts of every pack with a recount from all slot entries. It waits for
+// them to agree, because the node's compactor may move blocks between the recount and the comparison.
 func (n *node) checkCounts(volumes uint32) {
 	n.tb.Helper()
-	if differ := n.countsDiffer(volumes); differ != "" {
-		n.tb.Fatal(differ)
-	}
+	testenv.Eventually(n.tb, "counts agree with entries", func() error { return n.compareCounts(volumes) })
 }
 
-// countsDiffer describes a wrong count. Any count may be wrong during background compaction.
-func (n *node) countsDiffer(volumes uint32) string {
+func (n *node) compareCounts(volumes uint32) error {
 	n.tb.Helper()
 	n.awaitIdle()
 	m, err := n.store.Index.NewMover()
@@ -79,11 +78,11 @@ func (n *node) countsDiffer(volumes uint32) string {
 
 	for no, u := range n.store.Index.Packs.All() {
 		if u.Live != want[no] {
-			return fmt.Sprintf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
+			return fmt.Errorf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
 		}
 	}
 
-	return ""
+	return nil
 }
 
 // TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every

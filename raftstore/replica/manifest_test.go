@@ -180,7 +180,7 @@ func TestPastOfNode(t *testing.T) {
 				}
 
 				p.indexed(n)
-				testenv.Until(t, "counts agree with entries", func() bool { return n.countsDiffer(64*16) == "" })
+				n.checkCounts(64 * 16)
 			}
 		})
 	}
