@@ -137,16 +137,15 @@ func (a *attachment) disk() machinedef.Disk {
 // pkiDir is where libnbd looks for certificates. The generated options make QEMU use it too.
 const pkiDir = "$HOME/.pki/libnbd"
 
-// tlsOptions returns the QEMU options for an NBD server with TLS: an object whose id begins with
-// owner, and the option by which a disk refers to that object.
-func tlsOptions(owner string) (object, option string) {
-	return "-object tls-creds-x509,id=" + owner + `-tls,endpoint=client,dir="` + pkiDir + `"`, ",tls-creds=" + owner + "-tls"
+// tlsObject returns the QEMU option that defines the TLS credentials with the given id.
+func tlsObject(id string) string {
+	return "-object tls-creds-x509,id=" + id + `,endpoint=client,dir="` + pkiDir + `"`
 }
 
-// node returns the name of the export's block node in QEMU, with which its other ids begin. Each
-// export has its own, so that one VM can attach several. The name is a hash, because QEMU accepts
-// only 31 characters and no @.
-func (a *attachment) node() string {
+// blockNode returns the name of the export's block node in QEMU. The ids of its device, secret and
+// TLS credentials begin with that name. Each export has its own name, so that one VM can attach
+// several. It is a hash, because QEMU accepts only 31 characters and no @.
+func (a *attachment) blockNode() string {
 	return fmt.Sprintf("weir-%08x", crc32.ChecksumIEEE([]byte(a.export)))
 }
 
@@ -175,16 +174,16 @@ func (a *attachment) qemu(uri string, tls bool) api.AttachRecipe {
 	var object, creds string
 	if tls {
 		r.On += "; the files ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
-		object, creds = tlsOptions(a.node())
-		object += " "
+		id := a.blockNode() + "-tls"
+		object, creds = tlsObject(id)+" ", ",tls-creds="+id
 	}
-	r.Lines = []string{object + a.blockdev("driver=nbd,node-name="+a.node()+","+nbdOptions(uri)+creds)}
+	r.Lines = []string{object + a.blockdev("driver=nbd,node-name="+a.blockNode()+","+nbdOptions(uri)+creds)}
 	return r
 }
 
 // blockdev returns QEMU's options for a disk on the block node that the given options define.
 func (a *attachment) blockdev(options string) string {
-	device := fmt.Sprintf("virtio-blk-pci,id=%s-disk,drive=%[1]s", a.node())
+	device := fmt.Sprintf("virtio-blk-pci,id=%s-disk,drive=%[1]s", a.blockNode())
 	return "-blockdev " + shell.Word(options+",discard=unmap,auto-read-only=on") + " -device " + device + sectorOptions(a.disk())
 }
 
@@ -192,7 +191,7 @@ func (a *attachment) detachFromQEMU() []string {
 	if a.outdated {
 		return []string{"# Power the VM off, and remove the old options from its command line."}
 	}
-	return []string{"# Shut the VM down. Or unmount the disk in the guest, and enter in QEMU's monitor:", "device_del " + a.node() + "-disk", "drive_del " + a.node()}
+	return []string{"# Shut the VM down. Or unmount the disk in the guest, and enter in QEMU's monitor:", "device_del " + a.blockNode() + "-disk", "drive_del " + a.blockNode()}
 }
 
 // libvirt returns the disk element for a libvirt domain.

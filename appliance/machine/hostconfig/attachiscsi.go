@@ -191,7 +191,7 @@ func (a *attachment) initiatorName() (name, note string) {
 func secretAsFile(user string) string { return `<(printf %s ` + secretFromFile(user) + `)` }
 
 func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) api.AttachRecipe {
-	options := "driver=iscsi,node-name=" + a.node() + ",transport=tcp,portal=" + escapeCommas(u.Host) + ",target=" + escapeCommas(iqn) + ",lun=0"
+	options := "driver=iscsi,node-name=" + a.blockNode() + ",transport=tcp,portal=" + escapeCommas(u.Host) + ",target=" + escapeCommas(iqn) + ",lun=0"
 	name, note := a.initiatorName()
 	if name != "" {
 		options += ",initiator-name=" + escapeCommas(name)
@@ -199,8 +199,8 @@ func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) api.AttachRecipe {
 
 	var object string
 	if a.user != "" {
-		object = "-object secret,id=" + a.node() + "-chap,file=" + secretAsFile(a.user) + " "
-		options += ",user=" + escapeCommas(a.user) + ",password-secret=" + a.node() + "-chap"
+		object = "-object secret,id=" + a.blockNode() + "-chap,file=" + secretAsFile(a.user) + " "
+		options += ",user=" + escapeCommas(a.user) + ",password-secret=" + a.blockNode() + "-chap"
 	}
 
 	return api.AttachRecipe{

@@ -41,8 +41,7 @@ func (m *Machine) CommandLine() (string, error) {
 		parts = append(parts, "-device vmgenid")
 	}
 	if slices.ContainsFunc(m.volumes(), func(volume string) bool { return m.Disks[volume].usesTLS() }) {
-		object, _ := tlsOptions(sharedOwner)
-		parts = append(parts, object)
+		parts = append(parts, tlsObject(machineTLS))
 	}
 
 	parts = slices.Concat(parts, m.firmwareOptions(), m.deviceOptions())
@@ -171,14 +170,13 @@ func identityOptions(d machinedef.Disk) (options string) {
 	return options
 }
 
-// sharedOwner begins the id of the TLS object that all disks of a machine share.
-const sharedOwner = "weir"
+// machineTLS is the id of the TLS credentials that all disks of a machine share.
+const machineTLS = "weir-tls"
 
 func blockdevOptions(d Disk) string {
 	switch {
 	case d.usesTLS():
-		_, option := tlsOptions(sharedOwner)
-		return "driver=nbd," + nbdOptions(d.Place) + option
+		return "driver=nbd," + nbdOptions(d.Place) + ",tls-creds=" + machineTLS
 	case d.Kind == NBD:
 		return "driver=nbd," + nbdOptions(d.Place)
 	case d.NeedsPageCache():
