@@ -296,6 +296,10 @@ func (v *insertedVolume) visitSlot(
 		return err
 	}
 
+	// If the previous point lacks this volume number, deleted points may have frames under it that a
+	// rebuild would apply. The overlay does not know their blocks, so the whole slot is stored.
+	storeAll := !v.insertion.Continues(v.volume)
+
 	content := slotContent{slot: slot, r: reader}
 	differs := false
 	for i := range base {
@@ -303,9 +307,8 @@ func (v *insertedVolume) visitSlot(
 		block := storepack.Block{Index: uint8(i), Leaf: base[i].Leaf, Class: base[i].Class}
 
 		// A block is stored if the overlay has changed it, or if the index would otherwise give the
-		// point other content than the base has. If the volume does not continue, the overlay does not
-		// know which blocks the deleted points with its number have changed, so all are stored.
-		if v.content.changed(number) || block.Leaf != current[i].Leaf || !v.insertion.Continues(v.volume) {
+		// point other content than the base has.
+		if storeAll || v.content.changed(number) || block.Leaf != current[i].Leaf {
 			if err := v.readBlock(number, &block); err != nil {
 				return err
 			}
