@@ -137,15 +137,16 @@ func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.
 // temporaryPrefix is the number of bytes that the temporary IDs of one disk have in common.
 const temporaryPrefix = 8
 
-// temporaryID returns an ID for a disk while it has the policy resync. Each attempt needs another
-// one, because a node refuses a disk under the ID under which it was detached.
+// temporaryID returns an ID for a disk while it has the policy resync. A node refuses the ID of a
+// detached disk, so the end of the ID is random. Its prefix is the same in every attempt, so that
+// the next attempt can recognize the disk.
 func temporaryID(o failback.Order, spec *rpc.Disk) ident.UUID {
 	id, prefix := ident.NewUUID(), derivedID(o, spec.GetNode()+spec.GetPlace())
 	copy(id[:], prefix[:temporaryPrefix])
 	return id
 }
 
-// isTemporary reports whether id is the temporary ID of any attempt, given that of one attempt.
+// isTemporary reports whether id has the same prefix as temporary, which is a result of temporaryID.
 func isTemporary(id string, temporary ident.UUID) bool {
 	parsed, err := ident.ParseUUID(id)
 	return err == nil && bytes.HasPrefix(parsed[:], temporary[:temporaryPrefix])
