@@ -114,6 +114,7 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	opt.coldAfter = 50 * time.Millisecond
 	n := s.c.openWith("n1", opt)
 	s.must(n.WaitReady(t.Context()))
+	fixLeafKey(t, n)
 
 	if withBucket {
 		testenv.Until(t, "references are enabled", n.bucket.AllowsReferences)
@@ -128,7 +129,10 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	}
 
 	testenv.Until(t, "the groups share their blocks", func() bool {
-		return len(s.c.objects()) == 1 || !withBucket && n.StoreUsage().PackBytes < 2*sharedBytes
+		if !withBucket {
+			return n.StoreUsage().PackBytes < 2*sharedBytes
+		}
+		return !slices.ContainsFunc(s.c.objects(), func(o meta.Object) bool { return o.Group == s.gateways[1].Group() })
 	})
 
 	s.gateways[0].Write(noise(2, sweepVolumeBytes-sweepBulkAt), sweepBulkAt)
