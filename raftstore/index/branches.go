@@ -5,29 +5,43 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // isBranch reports whether p was not built on the point with the preceding number.
 func (p *Point) isBranch() bool { return p.Base+1 != p.Number }
 
-func branchBaseKey(p *Point) []byte {
-	key := pointKey(p.Group, p.Number)
-	key[0] = keyBase
+func keptKey(g ident.GroupID, number uint64) []byte {
+	key := pointKey(g, number)
+	key[0] = keyKept
 	return key
 }
 
-// keepBase copies the record of p's base to a keyBase key if p has brought back one of its volumes
-// under a new number. Only that record tells a rebuild the old number. base may be nil.
-func keepBase(b writeBatch, p, base *Point) error {
-	renumbered := func(old Volume) bool { return p.Find(old.ID) != nil && !p.has(&old) }
-	if base == nil || !p.isBranch() || !slices.ContainsFunc(base.Volumes, renumbered) {
-		return nil
-	}
-	return b.Set(branchBaseKey(base), EncodePoint(base), nil)
+func keep(b writeBatch, p *Point) error {
+	return b.Set(keptKey(p.Group, p.Number), EncodePoint(p), nil)
 }
 
-// keepStoredBase is keepBase for a point whose base is in the index.
-func (t *Points) keepStoredBase(b writeBatch, p *Point) error {
+// keepBranch keeps the record of p if it is a branch, so that the node can write the record again
+// after p is deleted. base is the record of p's base, or nil.
+func keepBranch(b writeBatch, p, base *Point) error {
+	if !p.isBranch() {
+		return nil
+	}
+	if err := keep(b, p); err != nil {
+		return err
+	}
+
+	// If p has brought back a volume under a new number, only the base tells a rebuild the old one.
+	renumbered := func(old Volume) bool { return p.Find(old.ID) != nil && !p.has(&old) }
+	if base == nil || !slices.ContainsFunc(base.Volumes, renumbered) {
+		return nil
+	}
+	return keep(b, base)
+}
+
+// keepStoredBranch is keepBranch for a point whose base is in the index.
+func (t *Points) keepStoredBranch(b writeBatch, p *Point) error {
 	if !p.isBranch() {
 		return nil
 	}
@@ -35,17 +49,47 @@ func (t *Points) keepStoredBase(b writeBatch, p *Point) error {
 	if err != nil && !errors.Is(err, ErrNoPoint) {
 		return err
 	}
-	return keepBase(b, p, base)
+	return keepBranch(b, p, base)
 }
 
-// KeptBases calls f for each record that keepBase has kept.
-func (t *Points) KeptBases(f func(base *Point)) error {
-	return t.kv.scan([]byte{keyBase}, func(_, value []byte) error {
-		base, err := DecodePoint(value)
-		if err == nil {
-			f(base)
+// keepBranches keeps the records that the group's intact points depend on. Points above the newest
+// intact one are stored again, possibly on other bases.
+func (r *rebuild) keepBranches(g ident.GroupID) error {
+	var newest uint64
+	for number := range r.good[g] {
+		newest = max(newest, number)
+	}
+
+	for number, p := range r.records[g] {
+		if number > newest {
+			continue
 		}
-		return err
+		if err := keepBranch(r.batch, p, r.records[g][p.Base]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeKept removes the kept records that no point needs once the group's newest point p is
+// deleted. Their numbers can then be stored again, with other records. before is the point below p,
+// or nil.
+func (e *entryRemover) removeKept(p, before *Point) error {
+	var first uint64
+	if before != nil {
+		first = before.Number + 1
+	}
+	return e.d.Points.kv.scanRange(keptKey(p.Group, first), keptKey(p.Group, p.Number+1), func(key, _ []byte) error { return e.remove(key) })
+}
+
+// Kept calls f for each record that keepBranch has kept, until f fails.
+func (t *Points) Kept(f func(*Point) error) error {
+	return t.kv.scan([]byte{keyKept}, func(_, value []byte) error {
+		p, err := DecodePoint(value)
+		if err != nil {
+			return err
+		}
+		return f(p)
 	})
 }
 
@@ -54,7 +98,7 @@ func (t *Points) KeptBases(f func(base *Point)) error {
 // before it came back. A point that was stored twice has two records, of which a kept one counts.
 func (t *Points) ForRebuild(deleted *Point) (*Point, error) {
 	needed := deleted
-	kept, err := t.kv.get(branchBaseKey(deleted))
+	kept, err := t.kv.get(keptKey(deleted.Group, deleted.Number))
 	switch {
 	case err == nil:
 		needed, err = DecodePoint(kept)

@@ -263,6 +263,11 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 		}
 	}
 
+	if next == nil {
+		if err := e.removeKept(p, before); err != nil {
+			return errors.Join(err, e.close())
+		}
+	}
 	if err := e.remove(pointKey(p.Group, p.Number)); err != nil {
 		return errors.Join(err, e.close())
 	}

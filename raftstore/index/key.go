@@ -15,7 +15,7 @@ import (
 const (
 	keyFormat     = 'f' // format version and allocated volume numbers
 	keyPoint      = 'p' // group, number: a point
-	keyBase       = 'a' // group, number: a point record that a rebuild needs even after the point is deleted
+	keyKept       = 'a' // group, number: a point record that a rebuild needs even after the point is deleted
 	keyIdentity   = 'i' // group, timeline, end, digest: number of the point
 	keyIntake     = 'w' // group: a point that is being written
 	keySlot       = 'v' // volume, slot, ^number: a Slot

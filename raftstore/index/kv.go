@@ -27,7 +27,12 @@ func (d *kv) get(key []byte) ([]byte, error) {
 // scan calls f, in order, with each key that starts with prefix and its value. Both are valid only
 // during the call.
 func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
-	it, err := d.db.NewIter(prefix, after(prefix))
+	return d.scanRange(prefix, after(prefix), f)
+}
+
+// scanRange is like scan for the keys in [from, to).
+func (d *kv) scanRange(from, to []byte, f func(k, v []byte) error) error {
+	it, err := d.db.NewIter(from, to)
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

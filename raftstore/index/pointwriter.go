@@ -181,7 +181,7 @@ func (k *PointWriter) Commit(p *Point) error {
 		err = k.d.Volumes.nameVolumes(k.batch, p)
 	}
 	if err == nil {
-		err = k.d.Points.keepStoredBase(k.batch, p)
+		err = k.d.Points.keepStoredBranch(k.batch, p)
 	}
 	if err == nil && k.flushed {
 		err = k.batch.Delete(intakeKey(k.group), nil)

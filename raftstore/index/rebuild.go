@@ -256,9 +256,9 @@ func (r *rebuild) write() error {
 			if err := r.d.Volumes.nameVolumes(r.batch, p); err != nil {
 				return err
 			}
-			if err := keepBase(r.batch, p, points[p.Base]); err != nil {
-				return fmt.Errorf("snapshot index: %w", err)
-			}
+		}
+		if err := r.keepBranches(g); err != nil {
+			return fmt.Errorf("snapshot index: %w", err)
 		}
 
 		for _, v := range volumesOf(points) { // the history that was verified includes the branches of points that are left out

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // branching is a source with one volume of random content, and the node that stores its points.
@@ -89,6 +91,30 @@ func TestRebuildAfterBranches(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The index keeps the record of a deleted branch only until the group is removed from the node.
+func TestKeptRecordsEndWithTheGroup(t *testing.T) {
+	src := newSource(t, 1)
+	b := branching{newNode(t, vfs.NewMem(), src, unthrottled), src}
+	base := b.addCopy(src, src.random(copyBytes), 0)
+	b.write()
+	branch := b.branchFrom(base)
+	b.keep(src, b.write())
+
+	keptNumbers := func() (numbers []uint64) {
+		b.must(b.store.Index.Points.Kept(func(p *index.Point) error {
+			numbers = append(numbers, p.Number)
+			return nil
+		}))
+		return numbers
+	}
+	if got := keptNumbers(); !slices.Equal(got, []uint64{branch.entry.Number}) {
+		t.Fatalf("the records %v are kept, want that of point %d", got, branch.entry.Number)
+	}
+
+	b.Reconcile(src.group, nil)
+	testenv.Until(t, "no record is kept", func() bool { return len(keptNumbers()) == 0 })
 }
 
 // indexLog returns the path and the content of the index's write-ahead log, after a sync.

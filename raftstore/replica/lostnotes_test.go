@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,6 +47,42 @@ func TestLostNotesAreRestored(t *testing.T) {
 				n.checkEach(src.points)
 			})
 		}
+	}
+}
+
+// The pack with the record of a deleted branch is lost together with its summary. A rebuild needs
+// that record for all later points, also if the index was rebuilt before.
+func TestLostRecordOfDeletedBranchIsRestored(t *testing.T) {
+	for name, rebuiltBefore := range map[string]bool{"original index": false, "rebuilt index": true} {
+		t.Run(name, func(t *testing.T) {
+			src := newSource(t, 1)
+			b := branching{newNode(t, vfs.NewMem(), src, unthrottled), src}
+			base := b.addCopy(src, src.random(copyBytes), 0)
+			abandoned := b.write()
+			b.seal()
+
+			b.branchFrom(base)
+			b.seal()
+			keep := []*sourcePoint{base, abandoned, b.ingest(src)}
+			b.seal()
+			b.keep(src, keep...)
+			b.must(b.deleter.DeleteNotes())
+			if rebuiltBefore {
+				b.loseIndex()
+				b.keep(src, keep...)
+			}
+			b.close()
+
+			for _, path := range b.files("store", ".pack")[2:] {
+				b.must(b.fs.Remove(path))
+				b.must(b.fs.RemoveAll(strings.TrimSuffix(path, ".pack") + ".heads"))
+			}
+
+			b.open()
+			mustScrub(t, b.node)
+			b.loseIndex()
+			b.checkEach(keep)
+		})
 	}
 }
 

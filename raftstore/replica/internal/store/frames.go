@@ -29,11 +29,12 @@ type volumeOf struct {
 // back.
 func (s *Store) Owners() (*Owners, error) {
 	o := &Owners{s: s, volumes: map[uint32]volumeOf{}, Groups: map[uint32]ident.GroupID{}}
-	same, inKeptBase := map[volumeOf][]uint32{}, map[uint32]bool{}
-	err := s.Index.Points.KeptBases(func(base *index.Point) {
-		for _, v := range base.Volumes {
-			inKeptBase[v.Number] = true
+	same, inKept := map[volumeOf][]uint32{}, map[uint32]bool{}
+	err := s.Index.Points.Kept(func(p *index.Point) error {
+		for _, v := range p.Volumes {
+			inKept[v.Number] = true
 		}
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -44,7 +45,7 @@ func (s *Store) Owners() (*Owners, error) {
 		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point
 		// uses stay in their pack, unless a kept record has that number. Rebuilding the index
 		// otherwise needs the point records next to them.
-		if entries || s.Opt.HasBucket || inKeptBase[v.Number] {
+		if entries || s.Opt.HasBucket || inKept[v.Number] {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)

@@ -91,6 +91,9 @@ func (l *LostNotes) writeAll(ctx context.Context) error {
 	for i := 0; i < len(groups) && err == nil; i++ {
 		err = n.addGroup(ctx, groups[i])
 	}
+	if err == nil {
+		err = n.addKept(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -137,6 +140,16 @@ func (n *notes) addGroup(ctx context.Context, g ident.GroupID) error {
 	}
 
 	return err
+}
+
+// addKept adds the records of branches and their bases, which stay after those points are deleted.
+func (n *notes) addKept(ctx context.Context) error {
+	return n.s.Index.Points.Kept(func(p *index.Point) error {
+		if err := n.addIfNeeded(p); err != nil {
+			return err
+		}
+		return n.flushIfFull(ctx)
+	})
 }
 
 func (n *notes) flushIfFull(ctx context.Context) error {

@@ -119,7 +119,11 @@ func (n *notes) record(payload []byte) error {
 	if err != nil {
 		return err
 	}
+	return n.addIfNeeded(p)
+}
 
+// addIfNeeded adds the current record of a point that is retained, or that a rebuild needs.
+func (n *notes) addIfNeeded(p *index.Point) error {
 	q, err := n.s.Index.Points.Point(p.Group, p.Number)
 	if IsNoPoint(err) {
 		q, err = n.s.Index.Points.ForRebuild(p)
