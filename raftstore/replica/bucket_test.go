@@ -218,7 +218,7 @@ func TestLift(t *testing.T) {
 		for _, q := range src.points {
 			n.check(q)
 		}
-		n.checkCounts(8)
+		n.awaitCounts()
 		if err := n.BucketErr(); err != nil {
 			t.Error(err)
 		}
@@ -598,7 +598,7 @@ func TestRefresh(t *testing.T) {
 	}
 
 	n.check(q)
-	n.checkCounts(4)
+	n.awaitCounts()
 }
 
 // TestLiftOfReturnedVolume deletes a volume, restores it from an earlier point, and forgets all

@@ -227,7 +227,7 @@ func TestBulkOverGrownTail(t *testing.T) {
 	v.write(0, src.random(bulkBytes))
 	second := n.ingest(src)
 	n.linkedPack()
-	n.checkCounts(64)
+	n.awaitCounts()
 	n.rebuild(func(string) {})
 	n.check(first)
 	n.check(second)

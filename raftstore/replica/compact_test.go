@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"runtime"
 	"slices"
@@ -21,7 +20,6 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/gc"
-	"github.com/weirstor/weir/tests/testenv"
 )
 
 // seal closes the active store pack, so that packs stay small and can be compacted.
@@ -38,51 +36,6 @@ func (n *node) compact() {
 	if err := gc.NewCompactor(n.store, n.groups, n.deleter).Round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
-}
-
-// checkCounts compares the counts of every pack with a recount from all slot entries. It waits for
-// them to agree, because the node's compactor may move blocks between the recount and the comparison.
-func (n *node) checkCounts(volumes uint32) {
-	n.tb.Helper()
-	testenv.Eventually(n.tb, "counts agree with entries", func() error { return n.compareCounts(volumes) })
-}
-
-func (n *node) compareCounts(volumes uint32) error {
-	n.tb.Helper()
-	n.awaitIdle()
-	m, err := n.store.Index.NewMover()
-	if err != nil {
-		n.tb.Fatal(err)
-	}
-	defer m.Close()
-
-	want := map[uint32]int64{}
-	for v := uint32(1); v <= volumes; v++ {
-		for slot := range uint64(32) {
-			entries, err := m.Entries(v, slot)
-			if err != nil {
-				n.tb.Fatal(err)
-			}
-
-			var newer index.Slot
-			for _, e := range entries {
-				for i := range e.Slot {
-					if at := e.Slot[i].Loc; at != (index.Loc{}) && at != newer[i].Loc {
-						want[at.Pack]++
-					}
-				}
-				newer = e.Slot
-			}
-		}
-	}
-
-	for no, u := range n.store.Index.Packs.All() {
-		if u.Live != want[no] {
-			return fmt.Errorf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
-		}
-	}
-
-	return nil
 }
 
 // TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every
@@ -124,7 +77,7 @@ func TestCompactRandom(t *testing.T) {
 			}
 
 			n.compact()
-			n.checkCounts(64 * 16)
+			n.awaitCounts()
 
 			for no, u := range n.store.Index.Packs.All() {
 				if u.Live > 0 && u.Live*index.CompactDivisor <= u.Total && n.store.PackStore.Closed(no) {

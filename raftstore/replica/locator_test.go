@@ -116,7 +116,7 @@ func TestJoinFromBucket(t *testing.T) {
 		}
 
 		p.indexed(b)
-		b.checkCounts(8)
+		b.awaitCounts()
 		q := src.seals(1)[0]
 		for _, n := range []*node{a, b} {
 			n.Advance(q.entry)

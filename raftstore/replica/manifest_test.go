@@ -180,7 +180,7 @@ func TestPastOfNode(t *testing.T) {
 				}
 
 				p.indexed(n)
-				n.checkCounts(64 * 16)
+				n.awaitCounts()
 			}
 		})
 	}

@@ -89,7 +89,7 @@ func TestRebuildIndex(t *testing.T) {
 					n.check(p)
 				}
 
-				n.checkCounts(64 * 16)
+				n.awaitCounts()
 			}
 		})
 	}
