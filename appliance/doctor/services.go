@@ -95,8 +95,14 @@ func ExamineInSandbox(ctx context.Context, role service.Role, pairDir string) []
 func (r *report) providers(ctx context.Context, c config.Config, pairDir string) {
 	given := slices.Concat(c.Providers, pair.JoinedProviders(pairDir))
 
+	addresses, err := witness.Addresses(given, c.Data, cmp.Or(c.Certs, filepath.Join(c.Data, "certs")))
+	if err != nil {
+		r.add("ports", Error, "make the file readable, or restore it", "the list of provider nodes cannot be read: %v", err)
+		return
+	}
+
 	var first error
-	for _, address := range witness.Addresses(given, c.Data, cmp.Or(c.Certs, filepath.Join(c.Data, "certs"))) {
+	for _, address := range addresses {
 		attempt, cancel := context.WithTimeout(ctx, peerTimeout)
 		conn, err := dial.TCP(attempt, address)
 		cancel()

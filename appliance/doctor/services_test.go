@@ -100,3 +100,14 @@ func TestProviderThatAGatewayHasLearned(t *testing.T) {
 		t.Errorf("the level is %q", got)
 	}
 }
+
+func TestUnreadableListOfNodes(t *testing.T) {
+	c := config.Config{Data: filepath.Join(t.TempDir(), "file")}
+	check(t, os.WriteFile(c.Data, nil, 0o600))
+
+	var r report
+	r.providers(t.Context(), c, pairDir(c))
+	if got := worst(t, r.findings, "ports", "cannot be read"); got != Error {
+		t.Errorf("the level is %q", got)
+	}
+}

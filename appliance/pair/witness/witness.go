@@ -2,6 +2,7 @@ package witness
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -34,7 +35,12 @@ func Open(providers []string, dataDir, certsDir string) (*Client, error) {
 			return nil, err
 		}
 
-		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: Addresses(providers, dataDir, certsDir), TLS: identity.TLS()})
+		addresses, err := Addresses(providers, dataDir, certsDir)
+		if err != nil {
+			return nil, err
+		}
+
+		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: addresses, TLS: identity.TLS()})
 		if err != nil {
 			return nil, err
 		}
@@ -43,14 +49,15 @@ func Open(providers []string, dataDir, certsDir string) (*Client, error) {
 }
 
 // Addresses returns providers, followed by the node addresses that a gateway has saved. The saved
-// ones may be unusable while the mirror copies their files.
-func Addresses(providers []string, dataDir, certsDir string) []string {
-	addresses := slices.Clone(providers)
-	for _, dir := range []string{dataDir, certsDir} {
-		saved, _ := certs.Members(dir) // the other addresses may be enough
-		addresses = append(addresses, saved...)
+// ones may be unusable while the mirror copies their files, so an unreadable file is an error only
+// if no address is left.
+func Addresses(providers []string, dataDir, certsDir string) ([]string, error) {
+	learned, learnedErr := certs.Members(dataDir)
+	joined, joinedErr := certs.Members(certsDir)
+	if addresses := slices.Concat(providers, learned, joined); len(addresses) > 0 {
+		return addresses, nil
 	}
-	return addresses
+	return nil, errors.Join(learnedErr, joinedErr)
 }
 
 // Vote casts a ballot, and returns the witness's latest one. The vote was granted if the two are
