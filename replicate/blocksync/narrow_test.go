@@ -50,7 +50,10 @@ func TestBatchIsComparedInFewRoundTrips(t *testing.T) {
 	})
 }
 
-// slowNode reaches its time limit if a request for sums covers more than limitedBlocks.
+// slowNodeBlocks is the content that a slowNode reads within its time limit.
+const slowNodeBlocks = 16 << 20 / leaf.BlockSize
+
+// slowNode reaches its time limit if a request for sums covers more than slowNodeBlocks.
 type slowNode struct {
 	*tableNode
 	summed int64 // blocks
@@ -58,9 +61,9 @@ type slowNode struct {
 
 func (n *slowNode) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
 	if r, ok := request.(*rpc.SumBlocksRequest); ok {
-		runs, err := decodeRuns(r.GetBlocks(), limitedBlocks)
+		runs, err := decodeRuns(r.GetBlocks(), slowNodeBlocks)
 		if err != nil {
-			return fmt.Errorf("the request covers more than %d blocks: %w", limitedBlocks, err)
+			return fmt.Errorf("the request covers more than %d blocks: %w", slowNodeBlocks, err)
 		}
 		n.summed += runs.Len()
 	}

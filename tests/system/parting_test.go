@@ -91,6 +91,10 @@ func (n *nemesis) part(t *testing.T, ctx context.Context, names ...string) {
 		}
 	}
 	n.advance(t, ctx, 100)
+
+	for _, name := range names {
+		n.awaitDrops(t, ctx, name)
+	}
 	n.heal(t, ctx, names...)
 }
 
@@ -123,9 +127,8 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	}
 }
 
-// heal reconnects nodes, after checking that their cuts have dropped some packets. One cut may have
-// dropped none, because a gateway sends nothing to a follower while it knows the leader.
-func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
+// awaitDrops waits until the cut of at least one of the nodes has dropped packets.
+func (n *nemesis) awaitDrops(t *testing.T, ctx context.Context, names ...string) {
 	t.Helper()
 	testenv.Eventually(t, "a cut has dropped packets", func() error {
 		for _, name := range names {
@@ -135,7 +138,11 @@ func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 		}
 		return fmt.Errorf("none at %v", names)
 	})
+}
 
+// heal reconnects nodes.
+func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
+	t.Helper()
 	for _, name := range names {
 		if err := n.net.Heal(ctx, name); err != nil {
 			t.Fatal(err)
@@ -153,6 +160,7 @@ func (n *nemesis) deafen(t *testing.T, ctx context.Context, name string) {
 		t.Fatal(err)
 	}
 	n.advance(t, ctx, 100)
+	n.awaitDrops(t, ctx, name)
 	n.heal(t, ctx, name)
 }
 
@@ -164,7 +172,9 @@ func (n *nemesis) isolate(t *testing.T, ctx context.Context) {
 			t.Fatal(err)
 		}
 	}
+
 	n.untilBehind(t, ctx)
+	n.awaitDrops(t, ctx, n.names...) // a gateway sends nothing to a follower while it knows the leader
 	n.heal(t, ctx, n.names...)
 	n.advance(t, ctx, 100)
 }
