@@ -12,14 +12,17 @@ import (
 // isBranch reports whether p was not built on the point with the preceding number.
 func (p *Point) isBranch() bool { return p.Base+1 != p.Number }
 
-func keptKey(g ident.GroupID, number uint64) []byte {
+// keptKinds are the types of keys whose point records stay after the points are deleted.
+var keptKinds = []byte{keyBase, keyBranch}
+
+func keptKey(kind byte, g ident.GroupID, number uint64) []byte {
 	key := pointKey(g, number)
-	key[0] = keyKept
+	key[0] = kind
 	return key
 }
 
-func keep(b writeBatch, p *Point) error {
-	return b.Set(keptKey(p.Group, p.Number), EncodePoint(p), nil)
+func keep(b writeBatch, kind byte, p *Point) error {
+	return b.Set(keptKey(kind, p.Group, p.Number), EncodePoint(p), nil)
 }
 
 // keepBranch keeps the record of p if it is a branch, so that the node can write the record again
@@ -28,7 +31,7 @@ func keepBranch(b writeBatch, p, base *Point) error {
 	if !p.isBranch() {
 		return nil
 	}
-	if err := keep(b, p); err != nil {
+	if err := keep(b, keyBranch, p); err != nil {
 		return err
 	}
 
@@ -37,7 +40,7 @@ func keepBranch(b writeBatch, p, base *Point) error {
 	if base == nil || !slices.ContainsFunc(base.Volumes, renumbered) {
 		return nil
 	}
-	return keep(b, base)
+	return keep(b, keyBase, base)
 }
 
 // keepStoredBranch is keepBranch for a point whose base is in the index.
@@ -79,12 +82,31 @@ func (e *entryRemover) removeKept(p, before *Point) error {
 	if before != nil {
 		first = before.Number + 1
 	}
-	return e.d.Points.kv.scanRange(keptKey(p.Group, first), keptKey(p.Group, p.Number+1), func(key, _ []byte) error { return e.remove(key) })
+
+	for _, kind := range keptKinds {
+		from, to := keptKey(kind, p.Group, first), keptKey(kind, p.Group, p.Number+1)
+		if err := e.d.Points.kv.scanRange(from, to, func(key, _ []byte) error { return e.remove(key) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Kept calls f for each record that keepBranch has kept, until f fails.
 func (t *Points) Kept(f func(*Point) error) error {
-	return t.kv.scan([]byte{keyKept}, func(_, value []byte) error {
+	for _, kind := range keptKinds {
+		if err := t.scanKept(kind, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// KeptBases is like Kept, but only for the records of bases.
+func (t *Points) KeptBases(f func(base *Point) error) error { return t.scanKept(keyBase, f) }
+
+func (t *Points) scanKept(kind byte, f func(*Point) error) error {
+	return t.kv.scan([]byte{kind}, func(_, value []byte) error {
 		p, err := DecodePoint(value)
 		if err != nil {
 			return err
@@ -98,7 +120,7 @@ func (t *Points) Kept(f func(*Point) error) error {
 // before it came back. A point that was stored twice has two records, of which a kept one counts.
 func (t *Points) ForRebuild(deleted *Point) (*Point, error) {
 	needed := deleted
-	kept, err := t.kv.get(keptKey(deleted.Group, deleted.Number))
+	kept, err := t.kv.get(keptKey(keyBase, deleted.Group, deleted.Number))
 	switch {
 	case err == nil:
 		needed, err = DecodePoint(kept)

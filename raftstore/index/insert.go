@@ -231,6 +231,9 @@ func (n *Insertion) Commit() error {
 	if err == nil {
 		err = b.Set(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, p.Number), nil)
 	}
+	if err == nil { // if p was stored before as a branch, a rebuild must now use the new record
+		err = b.Delete(keptKey(keyBranch, p.Group, p.Number), nil)
+	}
 	if err == nil {
 		err = b.Commit(pebble.Sync)
 	}

@@ -15,7 +15,8 @@ import (
 const (
 	keyFormat     = 'f' // format version and allocated volume numbers
 	keyPoint      = 'p' // group, number: a point
-	keyKept       = 'a' // group, number: a point record that a rebuild needs even after the point is deleted
+	keyBase       = 'a' // group, number: a point record that a rebuild needs even after the point is deleted
+	keyBranch     = 'j' // group, number: a copy of a branch's record, in case its pack is lost
 	keyIdentity   = 'i' // group, timeline, end, digest: number of the point
 	keyIntake     = 'w' // group: a point that is being written
 	keySlot       = 'v' // volume, slot, ^number: a Slot

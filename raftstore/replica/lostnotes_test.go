@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -84,6 +85,65 @@ func TestLostRecordOfDeletedBranchIsRestored(t *testing.T) {
 			b.checkEach(keep)
 		})
 	}
+}
+
+// backfill tells a node which points are retained, and waits until it has copied the missing ones.
+func (n *node) backfill(src *source, kept ...*sourcePoint) {
+	n.tb.Helper()
+	n.Reconcile(src.group, entriesWithHistory(kept))
+	for _, p := range kept {
+		testenv.Eventually(n.tb, "the point is copied", func() error { return second(n.Point(p.point)) })
+	}
+	n.awaitIdle()
+	n.checkEach(kept)
+}
+
+// A node skips point 2, so its point 3 is a branch. It deletes that branch, and later copies points
+// around it.
+func TestRebuildAroundDeletedCopy(t *testing.T) {
+	setUp := func(t *testing.T) (*node, *source, []*sourcePoint) {
+		src, p := newSource(t, 1), []*sourcePoint{nil}
+		v := src.addVolume(4 * index.SlotBytes)
+		for _, slot := range []int64{0, 1, 2, 3, 1} { // only the points 2 to 4 have the content of point 2
+			v.write(slot*index.SlotBytes, src.random(index.SlotBytes))
+			p = append(p, src.seal())
+		}
+
+		other := having(t, src, src.points...)
+		n := newNode(t, vfs.NewMem(), src, func(o *Options) { unthrottled(o); o.Peer = &peer{other} })
+		n.keep(src, p[1])
+		n.keep(src, p[1], p[3])
+		n.keep(src, p[1], p[3], p[5])
+		n.keep(src, p[1], p[5])
+		n.awaitGone(p[3])
+		n.rewriteAll()
+		return n, src, p
+	}
+
+	t.Run("the record of a branch that was stored again is not restored", func(t *testing.T) {
+		n, src, p := setUp(t)
+		for last := 2; last <= 4; last++ {
+			n.backfill(src, append(slices.Clone(p[1:last+1]), p[5])...)
+		}
+		keep := []*sourcePoint{p[1], p[2], p[4], p[5]}
+		n.keep(src, keep...)
+		n.awaitGone(p[3])
+
+		if !n.store.LostNotes.Add(n.closePacks()[0], 0) {
+			t.Fatal("the notes are not written again")
+		}
+		n.must(n.store.LostNotes.Restore(t.Context()))
+		n.loseIndex()
+		n.checkEach(keep)
+	})
+
+	t.Run("a point that the rebuild leaves out is copied again", func(t *testing.T) {
+		n, src, p := setUp(t)
+		keep := []*sourcePoint{p[1], p[2], p[4], p[5]}
+		n.backfill(src, keep...)
+		n.loseIndex()
+		n.backfill(src, keep...)
+	})
 }
 
 // Damage that cannot be repaired does not make each scrub write all notes again.

@@ -29,10 +29,10 @@ type volumeOf struct {
 // back.
 func (s *Store) Owners() (*Owners, error) {
 	o := &Owners{s: s, volumes: map[uint32]volumeOf{}, Groups: map[uint32]ident.GroupID{}}
-	same, inKept := map[volumeOf][]uint32{}, map[uint32]bool{}
-	err := s.Index.Points.Kept(func(p *index.Point) error {
-		for _, v := range p.Volumes {
-			inKept[v.Number] = true
+	same, inKeptBase := map[volumeOf][]uint32{}, map[uint32]bool{}
+	err := s.Index.Points.KeptBases(func(base *index.Point) error {
+		for _, v := range base.Volumes {
+			inKeptBase[v.Number] = true
 		}
 		return nil
 	})
@@ -45,7 +45,7 @@ func (s *Store) Owners() (*Owners, error) {
 		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point
 		// uses stay in their pack, unless a kept record has that number. Rebuilding the index
 		// otherwise needs the point records next to them.
-		if entries || s.Opt.HasBucket || inKept[v.Number] {
+		if entries || s.Opt.HasBucket || inKeptBase[v.Number] {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)
