@@ -71,6 +71,20 @@ func qemuNodeName(options string) string {
 	return name
 }
 
+// readDisksInQEMU starts one QEMU with the printed options of all disks, and reads from each of them.
+func readDisksInQEMU(t *testing.T, shell func(script string) string, disks ...string) {
+	t.Helper()
+	var reads string
+	for _, options := range disks {
+		reads += `echo 'qemu-io ` + qemuNodeName(options) + ` "read 0 4k"'; `
+	}
+
+	out := shell("(" + reads + "echo quit) | qemu-system-x86_64 -m 64 -display none -S -monitor stdio " + strings.Join(disks, " "))
+	if n := strings.Count(out, "read 4096/4096 bytes"); n != len(disks) {
+		t.Errorf("QEMU has read %d of %d disks:\n%s", n, len(disks), out)
+	}
+}
+
 // One QEMU starts with the printed options of several disks: over TCP, over TLS with Weir's
 // generated certificates, and over a Unix socket whose path contains shell metacharacters.
 //
@@ -107,18 +121,11 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 				}
 			}
 
-			exports := []string{"v_1", "big", "v_1@one"}
-			var options, reads string
-			for _, export := range exports {
-				printed := recipe(t, d, export, "QEMU")[0]
-				options += " " + printed
-				reads += `echo 'qemu-io ` + qemuNodeName(printed) + ` "read 0 4k"'; `
+			var options []string
+			for _, export := range []string{"v_1", "big", "v_1@one"} {
+				options = append(options, recipe(t, d, export, "QEMU")[0])
 			}
-
-			out := run(t, ctx, "env", "HOME="+home, "sh", "-ec", "("+reads+"echo quit) | qemu-system-x86_64 -m 64 -display none -S -monitor stdio"+options)
-			if n := strings.Count(out, "read 4096/4096 bytes"); n != len(exports) {
-				t.Errorf("QEMU has read %d of %d disks:\n%s", n, len(exports), out)
-			}
+			readDisksInQEMU(t, func(script string) string { return run(t, ctx, "env", "HOME="+home, "sh", "-ec", script) }, options...)
 		})
 	}
 }

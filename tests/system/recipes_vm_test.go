@@ -97,6 +97,19 @@ func (h *vmHost) writeThroughRestart(begin func(command string)) {
 	})
 }
 
+// One QEMU starts with the printed options of two volumes that each need a CHAP secret.
+//
+//weir:extra
+func TestPrintedSecretsOfQEMU(t *testing.T) {
+	h := newVMHost(t, true)
+	weir(t, h.ctx, h.gateway, "volume", "access", "set", "other", "--initiator", "iqn.2026-11.example:kvm1", "--user", "alice="+h.file("secret", chapSecret))
+
+	first, second := h.recipe("QEMU").Lines[0], recipe(t, h.gateway, "other", "QEMU")[0]
+	wants(t, first, "password-secret=")
+	wants(t, second, "password-secret=")
+	readDisksInQEMU(t, func(script string) string { return h.bash(script) }, first, second)
+}
+
 // With the printed options, QEMU attaches one volume, and a write waits while the gateway restarts.
 // The printed commands detach it.
 //
