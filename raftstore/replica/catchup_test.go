@@ -76,6 +76,16 @@ func (n *node) keep(src *source, kept ...*sourcePoint) {
 	n.awaitIdle()
 }
 
+// backfill tells a node which points are retained, and waits until it has copied the missing ones.
+func (n *node) backfill(src *source, kept ...*sourcePoint) {
+	n.tb.Helper()
+	n.Reconcile(src.group, entriesWithHistory(kept))
+	for _, p := range kept {
+		testenv.Eventually(n.tb, "the point is copied", func() error { return second(n.Point(p.point)) })
+	}
+	n.checkEach(kept)
+}
+
 func entriesOf(points []*sourcePoint) (out []Entry) {
 	for _, p := range points {
 		out = append(out, p.entry)

@@ -393,9 +393,7 @@ func TestJournalAroundAPiece(t *testing.T) {
 		keep = append(keep, p)
 		slices.SortFunc(keep, byNumber)
 		j.keep(src, keep...)
-		other.Reconcile(src.group, entriesWithHistory(keep))
-		testenv.Until(t, "the gap is filled", func() bool { return second(other.Point(p.point)) == nil })
-		other.checkEach(keep)
+		other.backfill(src, keep...)
 	}
 
 	other.loseIndex()

@@ -253,12 +253,8 @@ func TestGapsAreFilledFromAPeer(t *testing.T) {
 			keep = append(keep, p)
 			slices.SortFunc(keep, byNumber)
 			j.keep(src, keep...)
-			other.Reconcile(src.group, entriesWithHistory(keep))
-			testenv.Until(t, "the gap is filled", func() bool {
-				_, err := other.Point(p.point)
-				return err == nil && len(other.MissingPoints(src.group).Gaps) == 0
-			})
-			other.checkEach(keep)
+			other.backfill(src, keep...)
+			testenv.Until(t, "no gap is left", func() bool { return len(other.MissingPoints(src.group).Gaps) == 0 })
 		}
 
 		other.awaitCounts()

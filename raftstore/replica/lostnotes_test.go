@@ -87,17 +87,6 @@ func TestLostRecordOfDeletedBranchIsRestored(t *testing.T) {
 	}
 }
 
-// backfill tells a node which points are retained, and waits until it has copied the missing ones.
-func (n *node) backfill(src *source, kept ...*sourcePoint) {
-	n.tb.Helper()
-	n.Reconcile(src.group, entriesWithHistory(kept))
-	for _, p := range kept {
-		testenv.Eventually(n.tb, "the point is copied", func() error { return second(n.Point(p.point)) })
-	}
-	n.awaitIdle()
-	n.checkEach(kept)
-}
-
 // A node skips point 2, so its point 3 is a branch. It deletes that branch, and later copies points
 // around it.
 func TestRebuildAroundDeletedCopy(t *testing.T) {
