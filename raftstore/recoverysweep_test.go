@@ -114,7 +114,7 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	opt.coldAfter = 50 * time.Millisecond
 	n := s.c.openWith("n1", opt)
 	s.must(n.WaitReady(t.Context()))
-	fixLeafKey(t, n)
+	useConstantLeafKey(t, n)
 
 	if withBucket {
 		testenv.Until(t, "references are enabled", n.bucket.AllowsReferences)

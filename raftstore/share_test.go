@@ -14,16 +14,16 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// fixLeafKey gives a new cluster of one node a constant leaf key. A node finds duplicates through one
-// leaf in eight, so under some random keys it finds none among the few blocks that a test writes.
-func fixLeafKey(t *testing.T, n *Node) {
+// useConstantLeafKey sets the leaf key of a new cluster of one node. A node finds duplicates through
+// one leaf in eight, so under some random keys it finds none among the few blocks that a test writes.
+func useConstantLeafKey(t *testing.T, n *Node) {
 	t.Helper()
 	key, err := leaf.KeyOf(noise(0, leaf.KeyBytes))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	// The key raises the level too, so the leader would skip its own upgrade.
+	// SetLeafKey raises the cluster's feature level, so it must follow the leader's own upgrade.
 	testenv.Until(t, "the cluster is upgraded", func() bool { return consensus.View(n.raft, (*meta.State).Level) >= meta.LevelJournal })
 	if _, err := n.raft.Propose(&meta.SetLeafKey{Key: key}); err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 			if err := n.WaitReady(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			fixLeafKey(t, n)
+			useConstantLeafKey(t, n)
 
 			const size = 256 << 10
 			a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway(d.second, 1<<20, nil)
@@ -80,7 +80,7 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 //weir:race-soak-only
 func TestRecoverSharedBlocks(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), nil)
-	fixLeafKey(t, c.nodes["n1"])
+	useConstantLeafKey(t, c.nodes["n1"])
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
 
 	const size = 256 << 10
@@ -122,7 +122,7 @@ func TestRecoverSharedBlocks(t *testing.T) {
 func TestGroupsShareObjects(t *testing.T) {
 	mem := buckettest.New()
 	c := startBucketCluster(t, 1, mem, nil)
-	fixLeafKey(t, c.nodes["n1"])
+	useConstantLeafKey(t, c.nodes["n1"])
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
 
 	content := noise(1, 256<<10)

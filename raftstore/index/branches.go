@@ -117,7 +117,8 @@ func (t *Points) scanKept(kind byte, f func(*Point) error) error {
 
 // ForRebuild returns the record of a deleted point that a rebuild of the later points needs, or
 // ErrNoPoint. A rebuild must know where the history has branched, and which number a volume had
-// before it came back. A point that was stored twice has two records, of which a kept one counts.
+// before it came back. A point that was stored twice has two records. If one of them is kept as a
+// base, ForRebuild returns that one.
 func (t *Points) ForRebuild(deleted *Point) (*Point, error) {
 	needed := deleted
 	kept, err := t.kv.get(keptKey(keyBase, deleted.Group, deleted.Number))

@@ -93,7 +93,7 @@ func TestRebuildAroundDeletedCopy(t *testing.T) {
 	setUp := func(t *testing.T) (*node, *source, []*sourcePoint) {
 		src, p := newSource(t, 1), []*sourcePoint{nil}
 		v := src.addVolume(4 * index.SlotBytes)
-		for _, slot := range []int64{0, 1, 2, 3, 1} { // only the points 2 to 4 have the content of point 2
+		for _, slot := range []int64{0, 1, 2, 3, 1} { // point 5 overwrites the slot of point 2
 			v.write(slot*index.SlotBytes, src.random(index.SlotBytes))
 			p = append(p, src.seal())
 		}
@@ -126,7 +126,7 @@ func TestRebuildAroundDeletedCopy(t *testing.T) {
 		n.checkEach(keep)
 	})
 
-	t.Run("a point that the rebuild leaves out is copied again", func(t *testing.T) {
+	t.Run("a rebuild and a backfill together restore all points", func(t *testing.T) {
 		n, src, p := setUp(t)
 		keep := []*sourcePoint{p[1], p[2], p[4], p[5]}
 		n.backfill(src, keep...)

@@ -50,7 +50,7 @@ func TestBatchIsComparedInFewRoundTrips(t *testing.T) {
 	})
 }
 
-// slowNodeBlocks is the content that a slowNode reads within its time limit.
+// slowNodeBlocks is the number of blocks that a slowNode reads within its time limit.
 const slowNodeBlocks = 16 << 20 / leaf.BlockSize
 
 // slowNode reaches its time limit if a request for sums covers more than slowNodeBlocks.
