@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/appliance/monitor/alerts"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -7,9 +7,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/gateway/targetname"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/appliance/provider/node"
 )
 
 // The arguments and results of the commands that work without a running daemon.

@@ -5,33 +5,33 @@ import (
 	"github.com/weirstor/weir/appliance/failback/failbackservice"
 	"github.com/weirstor/weir/appliance/failback/restoregroup"
 	"github.com/weirstor/weir/appliance/failover"
-	"github.com/weirstor/weir/appliance/internal/adminport"
-	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/gateway"
+	"github.com/weirstor/weir/appliance/gateway/frontend"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/volumes"
+	"github.com/weirstor/weir/appliance/gateway/volumes/regroup"
+	"github.com/weirstor/weir/appliance/integrity/scrub"
+	"github.com/weirstor/weir/appliance/integrity/verify"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/clustersettings"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/frontend"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/gateway"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/inspect"
-	"github.com/weirstor/weir/appliance/internal/machines"
-	"github.com/weirstor/weir/appliance/internal/machines/retire"
-	"github.com/weirstor/weir/appliance/internal/membership"
-	"github.com/weirstor/weir/appliance/internal/monitor"
-	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/nodequery"
-	"github.com/weirstor/weir/appliance/internal/points"
-	"github.com/weirstor/weir/appliance/internal/scrub"
-	"github.com/weirstor/weir/appliance/internal/standby"
-	"github.com/weirstor/weir/appliance/internal/verify"
-	"github.com/weirstor/weir/appliance/internal/volumes"
-	"github.com/weirstor/weir/appliance/internal/volumes/move"
+	"github.com/weirstor/weir/appliance/internal/daemon/adminport"
+	"github.com/weirstor/weir/appliance/machine/machineservice"
+	"github.com/weirstor/weir/appliance/machine/retire"
 	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/monitor"
 	"github.com/weirstor/weir/appliance/pair/pairservice"
 	"github.com/weirstor/weir/appliance/plans/planservice"
+	"github.com/weirstor/weir/appliance/points"
+	"github.com/weirstor/weir/appliance/points/clones"
+	"github.com/weirstor/weir/appliance/points/inspect"
+	"github.com/weirstor/weir/appliance/points/nodequery"
 	"github.com/weirstor/weir/appliance/protect/protectservice"
 	"github.com/weirstor/weir/appliance/protect/vm/vmservice"
+	"github.com/weirstor/weir/appliance/provider/clustersettings"
+	"github.com/weirstor/weir/appliance/provider/membership"
+	"github.com/weirstor/weir/appliance/provider/node"
+	"github.com/weirstor/weir/appliance/provider/standby"
 	"github.com/weirstor/weir/appliance/restore/restoremachine"
 	"github.com/weirstor/weir/appliance/restore/revert"
 	"github.com/weirstor/weir/appliance/seed/seedservice"
@@ -140,11 +140,11 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	queries := append(s.pointReader.Handlers(), s.inspector.Handler(), group.IncompleteHandler())
 	s.queries = nodequery.NewServer(p.Memory.Total, p.Log, queries...)
 	s.clusterNode.Queries = s.queries
-	s.machines = machines.New(p, c, groups)
+	s.machines = machineservice.New(p, c, groups)
 	s.standbyDisks = standby.New(p, c, groups)
 	s.membership = membership.New(p, c, groups)
 
-	s.mover = move.New(groups)
+	s.mover = regroup.New(groups)
 	s.migrations = migration.New(groups)
 	s.failbackService = restoregroup.NewFailbackService(groups)
 	nodeGate := gate.New("") // at a provider node, all groups share one gate

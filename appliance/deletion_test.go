@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/replicate"

@@ -5,80 +5,81 @@
 //	all       a gateway and a one-node provider, which run the same code and talk over loopback with mutual TLS
 //
 // The components are the packages of the list below. newSystem connects them, System.start starts
-// them, and System.API presents them as the admin API. A feature of several packages has a directory
-// of its own, such as failback, with its rules, its records and its components. The other components
-// are below internal. docs/dev/architecture.md lists the directories.
+// them, and System.API presents them as the admin API. Each directory has one subject, such as
+// failback, with its rules, its records and its components. The parts that all subjects share are
+// below internal. docs/dev/architecture.md lists the directories.
 //
 // # Layers
 //
 // A component may import only components of a lower layer, and no other package except this one may
 // import a component. A lint reads this list.
 //
-//	1  internal/access              the access rules of volumes
-//	1  internal/daemon/systemd      notifications to systemd
-//	1  internal/daemon/wallclock    the time of day, which tests can move
-//	1  internal/monitor/alerts      evaluates the alert rules, and delivers the alerts
-//	1  internal/monitor/lag         explains why replication is behind
-//	1  internal/monitor/nodehealth  describes the problems of provider nodes
-//	1  internal/monitor/support     writes the support bundle
-//	1  migration/migrate            the steps and the record of a migration
-//	2  internal/apierr              converts errors to API errors
-//	2  internal/daemon              the process: role, configuration, events, memory, data
-//	                                directory, sockets
-//	2  internal/describe            converts cluster messages to API types
-//	2  internal/gate                decides which operations on a group may run together
-//	2  internal/targetname          maps volumes, points and clones to iSCSI names and attach URIs
-//	2  restore/revert/reverter      the steps and the record of a revert
-//	3  internal/adminport           the admin port and the run files
-//	3  internal/cluster             the client of the provider cluster: cached status, pins,
-//	                                certificate renewal
-//	3  internal/judge               decides where a machine is and which problems it has; the
-//	                                status, readiness and alerts show that result
-//	3  internal/node                the local provider node: join, keys, rebuild, recover
-//	3  internal/pointdev            a volume at a recovery point, as a read-only device
-//	3  pair/pairservice             the options, unattended set-up and API of the supervisor of a
-//	                                pair
-//	4  internal/group/disks         adds and lists a group's standby disks, and says which volumes
-//	                                need one
-//	4  internal/group/settings      applies a group's settings, and copies them to and from the
-//	                                provider
-//	4  internal/nodequery           runs the work on the files of points at a node, and streams the
-//	                                result to a gateway
-//	5  internal/group               an open group with its write path, shipper, hooks and gate, and
-//	                                the set of groups
-//	5  seed/seedservice             carried disk images, for first copies at a node and for restores
-//	                                at a gateway
-//	6  failover                     failover at a provider node, and the watch over the disks that
-//	                                it has handed out
-//	6  failover/serving             answers a node's orders to serve a group at the standby site
-//	6  internal/clones              recovery points that are served as disks
-//	6  internal/inspect             explain, diff and traces
-//	6  internal/machines            publishes and lists the records of machines; their definitions,
-//	                                and the detection of firmware
-//	6  internal/membership          nodes, join tokens, certificates, and purging groups
-//	6  internal/monitor             status, health, alerts and the support bundle
-//	6  internal/points              snapshots, retention, quotas, locks, and the files in a point
-//	6  internal/scrub               scrubs of the gateway's volumes and of the nodes, and reports of
-//	                                damage and repair
-//	6  internal/standby             standby disks
-//	6  internal/verify              wait and verify
-//	6  internal/volumes             creates, imports, resizes and deletes volumes
-//	6  internal/volumes/move        moving a volume between groups
-//	6  migration                    migration and cutover
-//	6  plans/planservice            recovery plans at a provider node: storage, readiness,
-//	                                schedules, and the points and disks of their runs
-//	6  protect/protectservice       receives the rounds of protected machines
-//	6  protect/vm/vmservice         runs the protectors of the VMs on the gateway's host
-//	6  restore/restoremachine       puts a protected machine back to a recovery point
-//	6  restore/revert               revert to a recovery point
-//	7  failback/restoregroup        restore and failback of groups
-//	7  internal/clustersettings     copies the plans, sites, defaults, minimum retention, locks and
-//	                                revocations into a node's backup, and back
-//	7  internal/frontend            the NBD server, the iSCSI target and access rules
-//	7  internal/machines/retire     retires a machine, and frees its space at the nodes and its
-//	                                gateway
-//	8  failback/failbackservice     the failback of VMs and volumes, at a node and at both gateways
-//	8  internal/gateway             opens, creates, deletes and closes groups
+//	1  gateway/access              the access rules of volumes
+//	1  internal/daemon/systemd     notifications to systemd
+//	1  internal/daemon/wallclock   the time of day, which tests can move
+//	1  migration/migrate           the steps and the record of a migration
+//	1  monitor/alerts              evaluates the alert rules, and delivers the alerts
+//	1  monitor/lag                 explains why replication is behind
+//	1  monitor/nodehealth          describes the problems of provider nodes
+//	1  monitor/support             writes the support bundle
+//	2  gateway/gate                decides which operations on a group may run together
+//	2  gateway/targetname          maps volumes, points and clones to iSCSI names and attach URIs
+//	2  internal/apierr             converts errors to API errors
+//	2  internal/daemon             the process: role, configuration, events, memory, data
+//	                               directory, sockets
+//	2  internal/describe           converts cluster messages to API types
+//	2  restore/revert/reverter     the steps and the record of a revert
+//	3  internal/cluster            the client of the provider cluster: cached status, pins,
+//	                               certificate renewal
+//	3  internal/daemon/adminport   the admin port and the run files
+//	3  monitor/judge               decides where a machine is and which problems it has; the
+//	                               status, readiness and alerts show that result
+//	3  pair/pairservice            the options, unattended set-up and API of the supervisor of a
+//	                               pair
+//	3  points/pointdev             a volume at a recovery point, as a read-only device
+//	3  provider/node               the local provider node: join, keys, rebuild, recover
+//	4  gateway/group/disks         adds and lists a group's standby disks, and says which volumes
+//	                               need one
+//	4  gateway/group/settings      applies a group's settings, and copies them to and from the
+//	                               provider
+//	4  points/nodequery            runs the work on the files of points at a node, and streams
+//	                               the result to a gateway
+//	5  gateway/group               an open group with its write path, shipper, hooks and gate,
+//	                               and the set of groups
+//	5  seed/seedservice            carried disk images, for first copies at a node and for
+//	                               restores at a gateway
+//	6  failover                    failover at a provider node, and the watch over the disks that
+//	                               it has handed out
+//	6  failover/serving            answers a node's orders to serve a group at the standby site
+//	6  gateway/volumes             creates, imports, resizes and deletes volumes
+//	6  gateway/volumes/regroup     moving a volume between groups
+//	6  integrity/scrub             scrubs of the gateway's volumes and of the nodes, and reports
+//	                               of damage and repair
+//	6  integrity/verify            wait and verify
+//	6  machine/machineservice      publishes and lists the records of machines; their
+//	                               definitions, and the detection of firmware
+//	6  migration                   migration and cutover
+//	6  monitor                     status, health, alerts and the support bundle
+//	6  plans/planservice           recovery plans at a provider node: storage, readiness,
+//	                               schedules, and the points and disks of their runs
+//	6  points                      snapshots, retention, quotas, locks, and the files in a point
+//	6  points/clones               recovery points that are served as disks
+//	6  points/inspect              explain, diff and traces
+//	6  protect/protectservice      receives the rounds of protected machines
+//	6  protect/vm/vmservice        runs the protectors of the VMs on the gateway's host
+//	6  provider/membership         nodes, join tokens, certificates, and purging groups
+//	6  provider/standby            standby disks
+//	6  restore/restoremachine      puts a protected machine back to a recovery point
+//	6  restore/revert              revert to a recovery point
+//	7  failback/restoregroup       restore and failback of groups
+//	7  gateway/frontend            the NBD server, the iSCSI target and access rules
+//	7  machine/retire              retires a machine, and frees its space at the nodes and its
+//	                               gateway
+//	7  provider/clustersettings    copies the plans, sites, defaults, minimum retention, locks
+//	                               and revocations into a node's backup, and back
+//	8  failback/failbackservice    the failback of VMs and volumes, at a node and at both
+//	                               gateways
+//	8  gateway                     opens, creates, deletes and closes groups
 //
 // # Start order
 //

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/intercept/ident"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
-	"github.com/weirstor/weir/appliance/internal/access"
-	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/gateway"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/iscsi"

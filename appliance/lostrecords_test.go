@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 )
 
 // The copy of a machine must not open as an ordinary group, which would commit an open round.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/group/settings"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/group/settings"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/tests/testenv"
 )

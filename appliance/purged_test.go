@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	adminclient "github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/appliance/monitor/alerts"
 )
 
 // A receiver is added only if it accepts the test message. It gets alerts after a restart, and its

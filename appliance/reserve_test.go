@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	space "github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/tests/testenv"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )

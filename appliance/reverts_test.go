@@ -16,7 +16,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/intercept/leaf/leaftest"
 	"github.com/weirstor/weir/target/nbd/client"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/appliance/gateway"
 )
 
 func textsOfEvents(s *System, kind string) (texts []string) {

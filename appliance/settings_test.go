@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/provider/node"
 )
 
 // Settings that 0.1.0 accepted produce warnings and do not stop the start, with a new data

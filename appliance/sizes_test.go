@@ -11,12 +11,12 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/integrity/verify"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/inspect"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
-	"github.com/weirstor/weir/appliance/internal/points"
-	"github.com/weirstor/weir/appliance/internal/verify"
+	"github.com/weirstor/weir/appliance/points"
+	"github.com/weirstor/weir/appliance/points/inspect"
+	"github.com/weirstor/weir/appliance/points/pointdev"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 

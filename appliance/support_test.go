@@ -15,7 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/monitor/support"
+	"github.com/weirstor/weir/appliance/monitor/support"
 )
 
 // TestSupportBundle configures a secret of each kind. Neither the secrets nor any private file of

@@ -14,7 +14,7 @@ import (
 	adminclient "github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/points/pointdev"
 	"github.com/weirstor/weir/intercept/durable/damagetest"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"

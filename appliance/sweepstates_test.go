@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/restore/revert/reverter"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/iscsi"

@@ -17,34 +17,34 @@ import (
 	"github.com/weirstor/weir/appliance/failback/restoregroup"
 	"github.com/weirstor/weir/appliance/failover"
 	"github.com/weirstor/weir/appliance/failover/serving"
-	"github.com/weirstor/weir/appliance/internal/adminport"
-	"github.com/weirstor/weir/appliance/internal/clones"
+	"github.com/weirstor/weir/appliance/gateway"
+	"github.com/weirstor/weir/appliance/gateway/frontend"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/volumes"
+	"github.com/weirstor/weir/appliance/gateway/volumes/regroup"
+	"github.com/weirstor/weir/appliance/integrity/scrub"
+	"github.com/weirstor/weir/appliance/integrity/verify"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/clustersettings"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/daemon/adminport"
 	"github.com/weirstor/weir/appliance/internal/daemon/wallclock"
-	"github.com/weirstor/weir/appliance/internal/frontend"
-	"github.com/weirstor/weir/appliance/internal/gateway"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/inspect"
-	"github.com/weirstor/weir/appliance/internal/machines"
-	"github.com/weirstor/weir/appliance/internal/machines/retire"
-	"github.com/weirstor/weir/appliance/internal/membership"
-	"github.com/weirstor/weir/appliance/internal/monitor"
-	"github.com/weirstor/weir/appliance/internal/node"
-	"github.com/weirstor/weir/appliance/internal/nodequery"
-	"github.com/weirstor/weir/appliance/internal/points"
-	"github.com/weirstor/weir/appliance/internal/scrub"
-	"github.com/weirstor/weir/appliance/internal/standby"
-	"github.com/weirstor/weir/appliance/internal/verify"
-	"github.com/weirstor/weir/appliance/internal/volumes"
-	"github.com/weirstor/weir/appliance/internal/volumes/move"
+	"github.com/weirstor/weir/appliance/machine/machineservice"
+	"github.com/weirstor/weir/appliance/machine/retire"
 	"github.com/weirstor/weir/appliance/migration"
+	"github.com/weirstor/weir/appliance/monitor"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/pairservice"
 	"github.com/weirstor/weir/appliance/plans/planservice"
+	"github.com/weirstor/weir/appliance/points"
+	"github.com/weirstor/weir/appliance/points/clones"
+	"github.com/weirstor/weir/appliance/points/inspect"
+	"github.com/weirstor/weir/appliance/points/nodequery"
 	"github.com/weirstor/weir/appliance/protect/protectservice"
 	"github.com/weirstor/weir/appliance/protect/vm/vmservice"
+	"github.com/weirstor/weir/appliance/provider/clustersettings"
+	"github.com/weirstor/weir/appliance/provider/membership"
+	"github.com/weirstor/weir/appliance/provider/node"
+	"github.com/weirstor/weir/appliance/provider/standby"
 	"github.com/weirstor/weir/appliance/restore/restoremachine"
 	"github.com/weirstor/weir/appliance/restore/revert"
 	"github.com/weirstor/weir/appliance/seed/seedservice"
@@ -89,10 +89,10 @@ type System struct {
 	standbyDisks    *standby.DiskManager
 	scrubber        *scrub.Scrubber
 	clones          *clones.CloneManager
-	machines        *machines.Service
+	machines        *machineservice.Service
 	pins            *cluster.Pinner
 	membership      *membership.Membership
-	mover           *move.Mover
+	mover           *regroup.Mover
 	migrations      *migration.Migrator
 	failbackService *restoregroup.FailbackService
 	failovers       *failover.Coordinator

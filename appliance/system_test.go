@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/iscsi"

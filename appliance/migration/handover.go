@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/migration/migrate"
 	"github.com/weirstor/weir/intercept/ident"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/migration/migrate"
 	"github.com/weirstor/weir/appliance/plans/planmove"
 )

@@ -33,14 +33,14 @@ var directWriters = map[string][]string{
 	"implement the file system, or choose the default one": {
 		"intercept/vfs", "intercept/durable", "intercept/mirror", "intercept/options.go", "raftstore/clone/set.go"},
 	"only read or lock": {
-		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go", "replicate/continue.go"},
+		"intercept/imagesize.go", "intercept/restore.go", "appliance/gateway/volumes/writers.go", "replicate/continue.go"},
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/restore/vmrestore",
-		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
+		"appliance/internal/daemon/adminport/port.go", "appliance/internal/daemon", "appliance/points/inspect/trace.go", "appliance/machine/qemunbd",
 		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/seed",
-		"appliance/internal/access/outsidecopy.go"},
+		"appliance/gateway/access/outsidecopy.go"},
 	"write only at a provider node": {
-		"appliance/internal/node", "appliance/failback/failbackservice/recycle.go", "appliance/failback/failbackservice/changeddisks.go",
+		"appliance/provider/node", "appliance/failback/failbackservice/recycle.go", "appliance/failback/failbackservice/changeddisks.go",
 		"appliance/failover", "appliance/plans/planservice", "appliance/machine/hypervisor/trial.go"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},

@@ -20,16 +20,16 @@ func TestDataWrites(t *testing.T) {
 		path, code string
 		want       int
 	}{
-		{"appliance/internal/access/f.go", `os.WriteFile(p, b, 0)`, 1},
-		{"appliance/internal/access/f.go", `save(durable.Replace)`, 1},
-		{"appliance/internal/access/f.go", `open(vfs.OS{}, durable.Files{})`, 2},
-		{"appliance/internal/access/f.go", `os.OpenFile(p, os.O_RDWR, 0)`, 1},
-		{"appliance/internal/access/f.go", `os.OpenFile(p, os.O_RDONLY|os.O_CREATE, 0)`, 1},
-		{"appliance/internal/access/f.go", `os.OpenFile(p, os.O_RDONLY|unix.O_EXCL, 0)`, 0},
-		{"appliance/internal/access/f.go", `files.Replace(p, b)`, 0},
+		{"appliance/gateway/access/f.go", `os.WriteFile(p, b, 0)`, 1},
+		{"appliance/gateway/access/f.go", `save(durable.Replace)`, 1},
+		{"appliance/gateway/access/f.go", `open(vfs.OS{}, durable.Files{})`, 2},
+		{"appliance/gateway/access/f.go", `os.OpenFile(p, os.O_RDWR, 0)`, 1},
+		{"appliance/gateway/access/f.go", `os.OpenFile(p, os.O_RDONLY|os.O_CREATE, 0)`, 1},
+		{"appliance/gateway/access/f.go", `os.OpenFile(p, os.O_RDONLY|unix.O_EXCL, 0)`, 0},
+		{"appliance/gateway/access/f.go", `files.Replace(p, b)`, 0},
 		{"appliance/machine/machinedef/f.go", `os.Remove(p)`, 1},
 		{"appliance/image/slots/f.go", `os.Remove(p)`, 0},
-		{"appliance/internal/access/f_test.go", `os.Remove(p)`, 0},
+		{"appliance/gateway/access/f_test.go", `os.Remove(p)`, 0},
 		{"raftstore/f.go", `os.Remove(p)`, 0},
 	} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), "f.go", "package p\nfunc f() { "+c.code+" }", 0)

@@ -17,16 +17,16 @@ var (
 
 // readsMessages lists the files that may search messages for certain words, with the reason.
 var readsMessages = map[string]string{
-	"admin/api/problem.go":                   "Problem.Cause, which formats a message",
-	"appliance/internal/machines/fitness.go": "stored definitions",
-	"admin/strict/decode.go":                 "the YAML parser",
-	"appliance/plans/planrun/platform.go":    "libvirt",
-	"appliance/transfer/importer/image.go":   "qemu-img",
-	"appliance/transfer/importer/unpack.go":  "xz",
-	"appliance/restore/vmrestore/damage.go":  "qemu-img",
-	"appliance/restore/vmrestore/examine.go": "qemu-img",
-	"raftstore/enroll/enroll.go":             "crypto/tls",
-	"target/shell/step.go":                   "the layout of a step, and not its words",
+	"admin/api/problem.go":                        "Problem.Cause, which formats a message",
+	"appliance/machine/machineservice/fitness.go": "stored definitions",
+	"admin/strict/decode.go":                      "the YAML parser",
+	"appliance/plans/planrun/platform.go":         "libvirt",
+	"appliance/transfer/importer/image.go":        "qemu-img",
+	"appliance/transfer/importer/unpack.go":       "xz",
+	"appliance/restore/vmrestore/damage.go":       "qemu-img",
+	"appliance/restore/vmrestore/examine.go":      "qemu-img",
+	"raftstore/enroll/enroll.go":                  "crypto/tls",
+	"target/shell/step.go":                        "the layout of a step, and not its words",
 }
 
 // comparesWording reports whether e compares a message with fixed words, or searches it for another

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/appliance/lab/estimate"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
@@ -155,7 +155,7 @@ func (m *siteMove) qemu(address, target string, commands ...string) error {
 }
 
 // estimate runs before any daemon does.
-func (m *siteMove) estimate() (forecast plan.Forecast) {
+func (m *siteMove) estimate() (forecast estimate.Forecast) {
 	command := fmt.Sprintf("weir plan /srv/*.img --link %gmbit", movingLine.Mbit)
 	m.gw1.run(command, "FIRST COPY")
 	check(m.t, json.Unmarshal([]byte(m.gw1.run(command+" --json 2>/dev/null")), &forecast))
@@ -171,7 +171,7 @@ func (m *siteMove) expectEstimated(what string, estimate, actual int64) {
 }
 
 // bringIn sets both sites up, and protects the existing disks.
-func (m *siteMove) bringIn(forecast plan.Forecast) {
+func (m *siteMove) bringIn(forecast estimate.Forecast) {
 	m.gw1.follow(m.p1.run("weir setup standby"), "weir setup source")
 	web := m.gw1.run("weir volume create web --adopt /srv/web.img --protect")
 	m.secret = chapSecret.FindStringSubmatch(web)[1]

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/appliance/lab/estimate"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -56,7 +56,7 @@ func TestPlanDuringFirstSync(t *testing.T) {
 	_ = recording.Process.Signal(os.Interrupt)
 	_ = recording.Wait() // the exit code reports the interruption
 
-	var answers []plan.Answer
+	var answers []estimate.Answer
 	testenv.Until(t, "the trace is complete", func() bool {
 		out, err := exec.CommandContext(ctx, weirBinary, "plan", "--trace", traces[0], "--link", "100mbit", "--json").Output()
 		return err == nil && json.Unmarshal(out, &answers) == nil && answers[0].FirstCopy != nil

@@ -5,7 +5,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/appliance/gateway/targetname"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/replicate/rpc"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failback"
-	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/target/shell"
 )

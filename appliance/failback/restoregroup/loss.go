@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"

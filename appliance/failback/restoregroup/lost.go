@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failover/serveorder"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/targetname"
 	"github.com/weirstor/weir/target/shell"
 )
 

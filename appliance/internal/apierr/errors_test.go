@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
+	"github.com/weirstor/weir/appliance/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/blocksync"

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
+	"github.com/weirstor/weir/appliance/monitor/nodehealth"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/release"
 )

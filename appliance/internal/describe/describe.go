@@ -11,7 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
+	"github.com/weirstor/weir/appliance/monitor/nodehealth"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"

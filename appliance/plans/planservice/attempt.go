@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/target/shell"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/points/pointdev"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/monitor/judge"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/judge"
+	"github.com/weirstor/weir/appliance/monitor/judge"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/plans/planrun"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"

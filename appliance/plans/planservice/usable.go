@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/points/pointdev"
 )
 
 // checkUsable reports what is known to keep the copy of a machine from working at its newest point.

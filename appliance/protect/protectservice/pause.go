@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/target/shell"
 )
 

@@ -1,7 +1,7 @@
 package protectservice
 
 import (
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/intercept"
 )
 

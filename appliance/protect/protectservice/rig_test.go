@@ -13,8 +13,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/group/disks"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/group/disks"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group/disks"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group/disks"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/gateway/group/disks"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/group/disks"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"

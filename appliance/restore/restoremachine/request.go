@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/points/pointdev"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"

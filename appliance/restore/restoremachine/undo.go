@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/intercept/ident"

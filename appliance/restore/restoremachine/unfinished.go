@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/restore/vmrestore"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"

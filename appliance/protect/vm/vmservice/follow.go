@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 )

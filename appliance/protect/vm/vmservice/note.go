@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/group/disks"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/gateway/group/disks"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 

@@ -3,8 +3,8 @@ package vmservice
 import (
 	"context"
 
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/group"
 )
 
 // Retire exempts the VM of a retired machine from requests for all VMs, calls deleteCopy, and

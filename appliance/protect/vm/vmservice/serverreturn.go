@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/apierr"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/machine/platform"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/rpc"

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/intercept/ident"

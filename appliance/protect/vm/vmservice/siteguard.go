@@ -7,8 +7,8 @@ import (
 	"maps"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"

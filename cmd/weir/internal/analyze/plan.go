@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/appliance/lab/estimate"
 	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -23,7 +23,7 @@ func PlanCommand() *cobra.Command {
 	var file string
 	var links []string
 	var asJSON bool
-	opt := plan.DiskOptions{}
+	opt := estimate.DiskOptions{}
 	c := &cobra.Command{
 		Use:   "plan DISK... --link SPEED,... | plan --trace FILE --link SPEED,...",
 		Short: "Estimate the first copy, the space and the lag at several link speeds",
@@ -47,7 +47,7 @@ func PlanCommand() *cobra.Command {
 				return planDisks(c, disks, links, opt, asJSON)
 			}
 
-			answers, err := plan.File(file, links, opt.Options)
+			answers, err := estimate.File(file, links, opt.Options)
 			if err != nil {
 				return planError(err)
 			}
@@ -81,7 +81,7 @@ func checkDiskNames(_ *cobra.Command, disks []string) error {
 
 func planError(err error) error {
 	switch {
-	case errors.Is(err, plan.ErrLink):
+	case errors.Is(err, estimate.ErrLink):
 		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 	case errors.Is(err, importer.ErrExternalFiles):
 		return api.Advise(err, "if you trust the image, add --with-backing to read those files too")
@@ -99,7 +99,7 @@ func savingText(saved float64) string {
 	return fmt.Sprintf("%d %% saved", percent)
 }
 
-func showPlan(p *output.Printer, answers []plan.Answer, opt plan.Options) {
+func showPlan(p *output.Printer, answers []estimate.Answer, opt estimate.Options) {
 	if len(answers) > 0 {
 		a := answers[0]
 		if c := a.FirstCopy; c != nil {
@@ -120,7 +120,7 @@ func showPlan(p *output.Printer, answers []plan.Answer, opt plan.Options) {
 	}
 }
 
-func firstCopyText(c *plan.FirstCopy) string {
+func firstCopyText(c *estimate.FirstCopy) string {
 	switch {
 	case c == nil:
 		return "-"

@@ -7,15 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/appliance/lab/estimate"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-func planDisks(c *cobra.Command, disks, links []string, opt plan.DiskOptions, asJSON bool) error {
+func planDisks(c *cobra.Command, disks, links []string, opt estimate.DiskOptions, asJSON bool) error {
 	bar := output.NewBar(c.ErrOrStderr(), asJSON)
 	bar.Report(api.Progress{What: "sampling the disks"})
-	forecast, err := plan.Disks(c.Context(), disks, links, opt)
+	forecast, err := estimate.Disks(c.Context(), disks, links, opt)
 	bar.Close()
 	if err != nil {
 		return planError(err)
@@ -30,7 +30,7 @@ func planDisks(c *cobra.Command, disks, links []string, opt plan.DiskOptions, as
 	})
 }
 
-func showContent(p *output.Printer, f plan.Forecast) {
+func showContent(p *output.Printer, f estimate.Forecast) {
 	var size int64
 	for _, disk := range f.Disks {
 		size += disk.Size
@@ -49,7 +49,7 @@ func showContent(p *output.Printer, f plan.Forecast) {
 	}
 }
 
-func showLinks(p *output.Printer, links []plan.LinkPlan) {
+func showLinks(p *output.Printer, links []estimate.LinkPlan) {
 	p.Row("LINK", "FIRST COPY", "SENT", "LIMITED BY")
 	for _, link := range links {
 		p.Row(link.Name, roughTime(link.Seconds), output.Size(link.Wire), string(link.Bottleneck))
@@ -57,7 +57,7 @@ func showLinks(p *output.Printer, links []plan.LinkPlan) {
 }
 
 // showWrites says whether each link keeps up with the watched writes.
-func showWrites(p *output.Printer, f plan.Forecast) {
+func showWrites(p *output.Printer, f estimate.Forecast) {
 	switch w := f.Writes; {
 	case w == nil:
 		p.Line("Writes were not counted, because that needs a block device with counters.")
@@ -76,7 +76,7 @@ func showWrites(p *output.Printer, f plan.Forecast) {
 	}
 }
 
-func showBounds(p *output.Printer, links []plan.LinkPlan) {
+func showBounds(p *output.Printer, links []estimate.LinkPlan) {
 	p.Row("LINK", "KEEPS UP", "LOAD", "LAG", "FIRST COPY")
 	for _, link := range links {
 		bound := link.Bound
@@ -93,7 +93,7 @@ func showBounds(p *output.Printer, links []plan.LinkPlan) {
 		}
 	}
 
-	if slices.ContainsFunc(links, func(link plan.LinkPlan) bool { return !link.Bound.KeepsUp }) {
+	if slices.ContainsFunc(links, func(link estimate.LinkPlan) bool { return !link.Bound.KeepsUp }) {
 		render.Advice(p, "", api.Step("Weir usually sends less than is written. To measure that at a gateway, run", "weir trace record --for 1h"))
 	}
 }

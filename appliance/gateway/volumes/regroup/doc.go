@@ -1,0 +1,3 @@
+// Package regroup moves a volume between two groups of one gateway, and finishes moves that were
+// interrupted.
+package regroup

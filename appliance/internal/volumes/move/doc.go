@@ -1,3 +1,0 @@
-// Package move moves a volume between two groups of one gateway, and finishes moves that were
-// interrupted.
-package move
