@@ -49,7 +49,7 @@ type Backend struct {
 	Cluster        Cluster
 	Membership     Membership
 	Rights         Rights
-	Mover          Mover
+	Regrouper      Regrouper
 	Migrations     Migrations
 	Machines       Machines
 	Retirements    Retirements

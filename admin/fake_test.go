@@ -51,7 +51,7 @@ type allTopics interface {
 	Membership
 	Rights() Rights
 	Machines
-	Mover
+	Regrouper
 	Migrations
 	Failbacks
 	FailbackRuns
@@ -111,7 +111,7 @@ func backendOf(f allTopics) Backend {
 		Plans:          f,
 		Runs:           f,
 		PlanCutovers:   f,
-		Mover:          f,
+		Regrouper:      f,
 		Migrations:     f,
 		Failbacks:      f,
 		FailbackRuns:   f,

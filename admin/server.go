@@ -117,7 +117,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	b, board := opt.Backend, jobService{s.jobs, s.status, opt.SystemSocket != ""}
 	system := systemService{opt.SystemSocket, s.status, opt.Endpoint}
 	labels := pointLabels{b}
-	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
+	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), regroupRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
 		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements, labels), vmRoutes(b.VMs), restoreRoutes(b.Restorer, labels), planRoutes(b), pairRoutes(b.Pair, s.jobs),
 		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds), system.routes(),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones, labels), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),

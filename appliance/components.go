@@ -86,7 +86,7 @@ func (s *System) API() admin.Backend {
 		Cluster:        s.membership,
 		Membership:     s.membership,
 		Rights:         s.membership.Rights(),
-		Mover:          s.mover,
+		Regrouper:      s.regrouper,
 		Migrations:     s.migrations,
 		Failbacks:      s.failbackService,
 		Failovers:      s.failovers,
@@ -144,7 +144,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.standbyDisks = standby.New(p, c, groups)
 	s.membership = membership.New(p, c, groups)
 
-	s.mover = regroup.New(groups)
+	s.regrouper = regroup.New(groups)
 	s.migrations = migration.New(groups)
 	s.failbackService = restoregroup.NewFailbackService(groups)
 	nodeGate := gate.New("") // at a provider node, all groups share one gate

@@ -78,7 +78,7 @@ func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
 	put(t, s, "web", blockOf(1), 0)
 	ok(s.points.CreateSnapshot(ctx, "shop", "noon"))
 	ok(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
-	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
+	ok(s.regrouper.RegroupVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
 	put(t, s, "web", blockOf(2), 0)
 	ok(s.points.CreateSnapshot(ctx, "mail", "night"))
 

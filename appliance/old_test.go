@@ -110,7 +110,7 @@ func addOldGroup(t *testing.T, s *System) {
 	done(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop", Weight: 200}))
 	done(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "db", Size: 1 << 20, BlockSize: 4096}))
 	put(t, s, "db", oldContent(5), 0)
-	done(s.mover.MoveVolume(ctx, "db", api.VolumeMove{Group: "shop"}, quiet))
+	done(s.regrouper.RegroupVolume(ctx, "db", api.VolumeMove{Group: "shop"}, quiet))
 	done(s.verifier.Wait(ctx, "db", quiet))
 	done(s.points.CreateMoment(ctx, api.MomentCreate{Name: "close", Groups: []string{api.DefaultGroup, "shop"}}))
 	done(s.policies.SetLock(ctx, "shop", api.LockSet{Days: 3650, QuotaBytes: 1 << 30})) // locks the newest point

@@ -89,8 +89,8 @@ func TestObstaclesToPairing(t *testing.T) {
 	ok(s.volumes.SetWrites(ctx, "v", api.Writes{Writes: api.WritesStable}))
 	ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
 	ok(s.verifier.Wait(ctx, "adopted", quiet))
-	refusedWith(t, second(s.mover.MoveVolume(ctx, "adopted", api.VolumeMove{Group: "main", CopyImage: true}, quiet)), "weir group create")
-	ok(s.mover.MoveVolume(ctx, "adopted", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
+	refusedWith(t, second(s.regrouper.RegroupVolume(ctx, "adopted", api.VolumeMove{Group: "main", CopyImage: true}, quiet)), "weir group create")
+	ok(s.regrouper.RegroupVolume(ctx, "adopted", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
 	ok(nil, errors.Join(s.clones.DeleteClone(ctx, "c", false), os.Remove(link)))
 	testenv.Eventually(t, "the link to the image is removed", s.EnterPair)
 

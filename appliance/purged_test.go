@@ -29,8 +29,8 @@ func TestMoveOutOfPurgedGroup(t *testing.T) {
 		t.Errorf("the purged group shows %+v and %+v", g.Health, g.Recovery)
 	}
 
-	ending(t, group.ErrRefused)(s.mover.MoveVolume(ctx, "v", api.VolumeMove{Group: "shop"}, quiet))
-	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
+	ending(t, group.ErrRefused)(s.regrouper.RegroupVolume(ctx, "v", api.VolumeMove{Group: "shop"}, quiet))
+	ok(s.regrouper.RegroupVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
 	hasBlock(t, s, "web", 2)
 	ok(s.reverts.Revert(ctx, "main", api.RevertRequest{Volume: "v", Point: "noon"}, quiet))
 	ok(s.migrations.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
@@ -49,6 +49,6 @@ func TestTakeoverOfPurgedGroup(t *testing.T) {
 	ok(s.cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]}))
 	ok(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActTakeover}))
 	testenv.Until(t, "the end of the decision", func() bool { return shownGroup(s, "shop").Deciding == "" })
-	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
+	ok(s.regrouper.RegroupVolume(ctx, "web", api.VolumeMove{Group: "main"}, quiet))
 	hasBlock(t, s, "web", 1)
 }

@@ -95,7 +95,7 @@ func TestReservationAndRulesMoveWithTheVolume(t *testing.T) {
 
 	reserve(t, one)
 	before := s.overview.Status().Volumes[0]
-	moved, err := s.mover.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
+	moved, err := s.regrouper.RegroupVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
 	if err != nil || moved.Volume.ID != before.ID || !reflect.DeepEqual(moved.Volume.Attach, before.Attach) {
 		t.Fatalf("%+v, before %+v: %v", moved.Volume, before, err)
 	}

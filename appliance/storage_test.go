@@ -317,7 +317,7 @@ func changeGroups(t *testing.T, s *System) {
 		ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: name}))
 	}
 
-	ok(s.mover.MoveVolume(ctx, "imported", api.VolumeMove{Group: "shop"}, quiet))
+	ok(s.regrouper.RegroupVolume(ctx, "imported", api.VolumeMove{Group: "shop"}, quiet))
 	ok(s.verifier.Wait(ctx, "imported", quiet))
 	ok(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, From: "g1/shop"}))
 	awaitDecided(t, s, "shop")

@@ -180,7 +180,7 @@ func buildMove(s *sweepSite) {
 	shop, err := s.groups.Find("shop")
 	s.ok(nil, err)
 
-	_, err = s.mover.MoveVolume(ctx, "v", api.VolumeMove{Group: "shop"}, func(p api.Progress) {
+	_, err = s.regrouper.RegroupVolume(ctx, "v", api.VolumeMove{Group: "shop"}, func(p api.Progress) {
 		if p.What == "committing" {
 			go shop.Gate.Close() // it waits for this move
 			testenv.Until(s.t, "the gate is closed", func() bool { return errors.Is(shop.Gate.Check(gate.Op{}), api.ErrUnavailable) })
@@ -198,7 +198,7 @@ func checkMove(s *sweepSite) {
 		if err != nil {
 			return err
 		}
-		return errors.Join(g.Gate.Check(gate.Op{Kind: gate.Move}), g.Gate.Check(gate.Op{Kind: gate.StartMigration}))
+		return errors.Join(g.Gate.Check(gate.Op{Kind: gate.Regroup}), g.Gate.Check(gate.Op{Kind: gate.StartMigration}))
 	})
 	checkVolume(s)
 }

@@ -92,7 +92,7 @@ type System struct {
 	machines        *machineservice.Service
 	pins            *cluster.Pinner
 	membership      *membership.Membership
-	mover           *regroup.Mover
+	regrouper       *regroup.Service
 	migrations      *migration.Migrator
 	failbackService *restoregroup.FailbackService
 	failovers       *failover.Coordinator

@@ -219,7 +219,7 @@ func (c *catalog) delete(name string) error {
 
 	v, err := c.find(name)
 	if err == nil {
-		err = v.checkNotMoving()
+		err = v.checkNotRegrouping()
 	}
 	if err != nil {
 		return err
@@ -252,7 +252,7 @@ func (c *catalog) resize(v *Volume, size int64) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 
-	if err := cmp.Or(v.check(0, 0), v.checkNotMoving()); err != nil {
+	if err := cmp.Or(v.check(0, 0), v.checkNotRegrouping()); err != nil {
 		return err
 	}
 

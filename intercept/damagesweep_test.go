@@ -185,7 +185,7 @@ func (w *world) move() error {
 		}
 	})
 
-	if _, err := v.MoveTo(ctx, to, MoveOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
+	if _, err := v.Regroup(ctx, to, RegroupOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
 		return err
 	}
 	return (&world{t: w.t, group: to, want: w.want}).read()

@@ -8,7 +8,7 @@
 //
 //	Group     volumes that share one write log; stored in one directory
 //	Volume    one block device; implements target.Device
-//	Handle    the device that hosts use; stays valid when Volume.MoveTo moves the volume
+//	Handle    the device that hosts use; stays valid when Volume.Regroup moves the volume
 //	base      the file that holds a volume's destaged content, and its leaf table
 //	leaf      the hash of one block
 //	layer     an index of one interval of the log, which maps volume ranges to log records

@@ -21,10 +21,10 @@ var (
 // to another group. During a move all writes must use the Handle, which tracks the blocks that they
 // change and briefly blocks them at the end.
 type Handle struct {
-	volume  atomic.Pointer[Volume]      // changes only while no writer is inside the gate
-	moving  atomic.Pointer[dirtyBlocks] // nil unless a move is in progress
-	gate    writeGate
-	intakes target.Intakes
+	volume     atomic.Pointer[Volume]      // changes only while no writer is inside the gate
+	regrouping atomic.Pointer[dirtyBlocks] // nil unless a move is in progress
+	gate       writeGate
+	intakes    target.Intakes
 }
 
 // Handle returns the device to give to frontends.
@@ -96,7 +96,7 @@ func (h *Handle) Flush() error { return h.follow((*Volume).Flush) }
 // a failed one, and before the writer leaves the gate. A move that starts later finds the write in
 // the volume.
 func (h *Handle) wrote(off, n int64) {
-	if u := h.moving.Load(); u != nil {
+	if u := h.regrouping.Load(); u != nil {
 		u.add(off, n)
 	}
 }
@@ -112,7 +112,7 @@ func (h *Handle) wroteAll(ops []target.WriteOp) {
 // to and then finishes, so that the wait for stable storage happens outside the gate.
 func (h *Handle) enter() *handleTurn {
 	t := h.gate.enter()
-	if t == nil && h.moving.Load() == nil {
+	if t == nil && h.regrouping.Load() == nil {
 		return nil
 	}
 	return &handleTurn{Handle: h, taken: true, ticket: t}

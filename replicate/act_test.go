@@ -480,7 +480,7 @@ func TestCheckNotShrunkIncludesMovedVolumes(t *testing.T) {
 	from.start()
 	to.start()
 
-	if _, err := v.MoveTo(t.Context(), to.group, intercept.MoveOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
+	if _, err := v.Regroup(t.Context(), to.group, intercept.RegroupOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -135,13 +135,13 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 		errs[i] = err
 	})
 
-	gw.recoverMoves(groups)
+	gw.recoverRegroupings(groups)
 	gw.makeConfiguredVolumes(groups, errs)
 
 	daemon.InParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
-			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedMoves(g) })
+			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedRegroupings(g) })
 			for _, unfinished := range gw.watched {
 				g.Gate.WatchAndShow(func() []gate.Op { return unfinished(g) })
 			}
@@ -268,9 +268,9 @@ func (gw *Gateway) Release() error { return gw.finish((*group.Group).Release) }
 
 func (gw *Gateway) close() error { return gw.finish((*group.Group).Close) }
 
-// recoverMoves decides which group has each volume that was moving when the groups were last open.
+// recoverRegroupings decides which group has each volume that was moving when the groups were last open.
 // groups has nil for those that did not open.
-func (gw *Gateway) recoverMoves(groups []*group.Group) {
+func (gw *Gateway) recoverRegroupings(groups []*group.Group) {
 	var paths []*intercept.Group
 	for _, g := range groups {
 		if g != nil {
@@ -278,7 +278,7 @@ func (gw *Gateway) recoverMoves(groups []*group.Group) {
 		}
 	}
 
-	stayed, err := intercept.RecoverMoves(paths)
+	stayed, err := intercept.RecoverRegroupings(paths)
 	for _, name := range stayed {
 		gw.proc.Event("warning", "volume.not_moved", api.Step(fmt.Sprintf("the move of volume %s was interrupted and is undone; to repeat it, run", name),
 			"weir volume move "+shell.Word(name)+" --group GROUP"))

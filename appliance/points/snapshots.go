@@ -418,7 +418,7 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 		fmt.Sprintf("the point of %s is now called %q; its name was %q", taken, name, p.GetName()))
 
 	if in.KeepExpiry && name != "" {
-		return g.MoveExpiry(p.GetName(), name, end)
+		return g.RenameExpiry(p.GetName(), name, end)
 	}
 	if err := g.SetLifetime(name, end, life); err != nil {
 		return err

@@ -40,7 +40,7 @@ type Options struct {
 }
 
 // DB is the snapshot index of one node. It handles slot entries itself, and has a component for
-// each other kind of key. It is safe for concurrent use, but at most one PointWriter, Mover or
+// each other kind of key. It is safe for concurrent use, but at most one PointWriter, Relocator or
 // Forget may work on a group at a time.
 type DB struct {
 	Points  *Points

@@ -11,7 +11,7 @@
 // A DB has five independent components: Points (point records), Volumes (volume numbers), Packs
 // (live blocks per store pack), Sizes (storage used per group) and Objects (state of the bucket's
 // objects). A Reader reads entries. They are written by a PointWriter (adds the newest point), an
-// Insertion (adds an earlier one), an entryRemover (removes a point) or a Mover (relocates blocks
+// Insertion (adds an earlier one), an entryRemover (removes a point) or a Relocator (relocates blocks
 // to another pack), each of which then updates the components.
 //
 // The whole index can be rebuilt from the store packs and the group's list of points.

@@ -76,11 +76,11 @@ func TestStretchesMeet(t *testing.T) {
 	forget(4)
 	live(1, 0, 1)
 
-	m, err := d.NewMover()
+	m, err := d.NewRelocator()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Move(1, 7, map[Loc]Loc{at(1).Loc: at(3).Loc}); err != nil {
+	if err := m.Relocate(1, 7, map[Loc]Loc{at(1).Loc: at(3).Loc}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Commit(); err != nil {

@@ -61,7 +61,7 @@ const (
 	KindDeleteGroup   Kind = 105
 	KindSetKeys       Kind = 112
 	KindSetOwners     Kind = 113
-	KindMoveDisks     Kind = 120
+	KindReassignDisks Kind = 120
 
 	KindSetMachine  Kind = 125
 	KindChangePlans Kind = 129
@@ -291,8 +291,8 @@ func newCommand(k Kind) Command {
 		return &DeleteGroup{}
 	case KindSetKeys:
 		return &SetKeys{}
-	case KindMoveDisks:
-		return &MoveDisks{}
+	case KindReassignDisks:
+		return &ReassignDisks{}
 	case KindSetOwners:
 		return &SetOwners{}
 	}

@@ -75,7 +75,7 @@ func samples() []Command {
 		&SetLock{Group: groupID(1), Days: 30, Quota: 1 << 40},
 		&Tick{Seconds: 60, Groups: []TickGroup{{groupID(1), 1 << 30}}},
 		&DeltaCommit{ShiftedCommit{Commit{Group: groupID(1), Term: 3, Data: []byte{0x81, 2, 3}}, 5}},
-		&MoveDisks{Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: groupID(1), To: groupID(2)},
+		&ReassignDisks{Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: groupID(1), To: groupID(2)},
 		&DeleteGroup{Group: groupID(1), Term: 2},
 		&Prefer{groupID(1), []string{"b"}},
 		&SetDefaults{Defaults{true, Rule{Last: 1, Daily: 7}, true, "/srv/standby", "p1"}}, &FollowDefault{groupID(1)},

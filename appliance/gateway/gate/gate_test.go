@@ -23,8 +23,8 @@ var pairs = map[Kind]string{
 	Replace:         "..x     ..     ..      ..      xx    ...     x.x                      .xxx.xx.x  .....x.xxx",
 	Revert:          "..x     ..     ..      x.      x.    ...     x.x                      .....xx.x  ......x...",
 	PreviewRevert:   "...     ..     ..      ..      x.    ...     x..                      ......x.x  ......x...",
-	Move:            "x..     .x     xx      xx      ss    ..s     x.x                      .....xx.x  x.xx..x...",
-	FinishMove:      "x..     ..     ..      ..      ss    ...     x..                      ......x.x  ..........",
+	Regroup:         "x..     .x     xx      xx      ss    ..s     x.x                      .....xx.x  x.xx..x...",
+	FinishRegroup:   "x..     ..     ..      ..      ss    ...     x..                      ......x.x  ..........",
 	Import:          "..x     ..     ..      ..      ..    s..     x.x                      .....xx.x  ......x...",
 	CreateVolume:    "..x     ..     ..      ..      ..    s..     x.x                      .....xx.x  ......x...",
 	ChangeVolume:    "..x     ..     ..      ..      ss    ...     x..                      .x.x.xx.x  ....ss..x.",
@@ -109,7 +109,7 @@ func checkPair(t *testing.T, op, other Op, stored, refused bool) {
 func TestCloseStopsLongOperations(t *testing.T) {
 	t.Parallel()
 	g := New("shop")
-	move, endMove, _ := g.Begin(t.Context(), Op{Kind: Move, Subject: "web"})
+	move, endMove, _ := g.Begin(t.Context(), Op{Kind: Regroup, Subject: "web"})
 	freeze, endFreeze, _ := g.Begin(t.Context(), Op{Kind: Freeze})
 	defer endFreeze()
 
@@ -119,7 +119,7 @@ func TestCloseStopsLongOperations(t *testing.T) {
 	}()
 
 	g.Close()
-	if _, running := g.Running("web", Move); running || !errors.Is(context.Cause(move), api.ErrUnavailable) || freeze.Err() != nil {
+	if _, running := g.Running("web", Regroup); running || !errors.Is(context.Cause(move), api.ErrUnavailable) || freeze.Err() != nil {
 		t.Errorf("move running: %v, its cause: %v; freeze: %v", running, context.Cause(move), freeze.Err())
 	}
 	if _, _, err := g.Begin(t.Context(), Op{Kind: Import}); !errors.Is(err, api.ErrUnavailable) {

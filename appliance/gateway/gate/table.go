@@ -16,8 +16,8 @@ const (
 	Replace  // restore of another group over one that still accepts writes
 	Revert
 	PreviewRevert
-	Move
-	FinishMove // the background retry of a move whose volume has arrived
+	Regroup
+	FinishRegroup // the background retry of a move whose volume has arrived
 	Import
 	CreateVolume
 	ChangeVolume // resize or delete
@@ -39,9 +39,9 @@ const (
 	StoppedCutover // past its point of no return
 	PendingDecision
 	UnfinishedRevert
-	UnfinishedMoveIn  // the volume is here, and its old group still has a copy
-	UnfinishedMoveOut // the volume has left, and its old copy is still here
-	MachineCopy       // the volumes are the copy of a machine, even if its protection has ended
+	UnfinishedRegroupIn  // the volume is here, and its old group still has a copy
+	UnfinishedRegroupOut // the volume has left, and its old copy is still here
+	MachineCopy          // the volumes are the copy of a machine, even if its protection has ended
 	ActiveProtection
 	UnfinishedRestore // the VM may be half-written
 	UnfinishedCopy    // the new VM may be half-written
@@ -61,19 +61,19 @@ type row struct {
 }
 
 const (
-	retrySoon    = "try again in a moment"
-	interrupt    = "wait for it to finish, or cancel it by interrupting the command that started it"
-	moveInFlight = "volume {subject} is moving between groups"
+	retrySoon       = "try again in a moment"
+	interrupt       = "wait for it to finish, or cancel it by interrupting the command that started it"
+	regroupInFlight = "volume {subject} is moving between groups"
 )
 
 var (
-	cancelJob    = api.Steps(api.Step(interrupt+"; if it runs as a job, find it with", "weir job list"), api.Step("then run", "weir job cancel JOB"))
-	waitForMove  = api.Step("the move finishes once both groups can commit, and the status shows a group that cannot; wait for it with", "weir wait {subject}")
-	awaitRestore = api.Step("wait for it to finish; the result is reported by", "weir events")
+	cancelJob      = api.Steps(api.Step(interrupt+"; if it runs as a job, find it with", "weir job list"), api.Step("then run", "weir job cancel JOB"))
+	waitForRegroup = api.Step("the move finishes once both groups can commit, and the status shows a group that cannot; wait for it with", "weir wait {subject}")
+	awaitRestore   = api.Step("wait for it to finish; the result is reported by", "weir events")
 )
 
 // needGroup lists the operations during which a group is neither deleted nor dropped.
-var needGroup = []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveOut, Import,
+var needGroup = []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Regroup, FinishRegroup, UnfinishedRegroupOut, Import,
 	StartProtection, ActiveProtection, RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy}
 
 // table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it
@@ -83,7 +83,7 @@ var table = [numKinds]row{
 	StartMigration: {
 		state:     "a migration of group {group} is being started",
 		advice:    retrySoon,
-		blockedBy: []Kind{StartMigration, ActiveMigration, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+		blockedBy: []Kind{StartMigration, ActiveMigration, Regroup, FinishRegroup, UnfinishedRegroupIn, UnfinishedRegroupOut},
 	},
 	AbortMigration: {
 		state:     "the migration of group {group} is being aborted",
@@ -115,33 +115,33 @@ var table = [numKinds]row{
 	Replace: {
 		state:  "a restore over group {group} is being started",
 		advice: retrySoon,
-		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut, StartProtection, ActiveProtection,
+		blockedBy: []Kind{Cutover, Regroup, FinishRegroup, UnfinishedRegroupOut, StartProtection, ActiveProtection,
 			RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy, MachineFailback, Adoption},
 	},
 	Revert: {
 		state:     "a revert in group {group} is running",
 		advice:    cancelJob,
-		blockedBy: []Kind{Cutover, Revert, Move, StartProtection, MachineCopy, Adoption},
+		blockedBy: []Kind{Cutover, Revert, Regroup, StartProtection, MachineCopy, Adoption},
 	},
 	PreviewRevert: {
 		state:     "a dry run of a revert in group {group} is running",
 		advice:    interrupt,
-		blockedBy: []Kind{Move, MachineCopy},
+		blockedBy: []Kind{Regroup, MachineCopy},
 	},
-	Move: {
-		state:       moveInFlight,
+	Regroup: {
+		state:       regroupInFlight,
 		advice:      cancelJob,
 		stopOnClose: true,
 		blockedBy: []Kind{StartMigration, ActiveMigration, Failback, Decide, Replace, PendingDecision, Revert, PreviewRevert, UnfinishedRevert,
 			StartProtection, MachineCopy, Adoption},
-		blockedBySame: []Kind{Move, FinishMove, ChangeVolume},
+		blockedBySame: []Kind{Regroup, FinishRegroup, ChangeVolume},
 	},
-	FinishMove: {
-		state:         moveInFlight,
-		advice:        waitForMove,
+	FinishRegroup: {
+		state:         regroupInFlight,
+		advice:        waitForRegroup,
 		stopOnClose:   true,
 		blockedBy:     []Kind{StartMigration},
-		blockedBySame: []Kind{Move, FinishMove},
+		blockedBySame: []Kind{Regroup, FinishRegroup},
 	},
 	Import: {
 		state:         "volume {subject} is being imported into group {group}",
@@ -160,7 +160,7 @@ var table = [numKinds]row{
 		state:         "volume {subject} is being resized or deleted",
 		advice:        retrySoon,
 		blockedBy:     []Kind{Cutover, RestoreMachine, UnfinishedRestore, MachineFailback, Adoption},
-		blockedBySame: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+		blockedBySame: []Kind{Regroup, FinishRegroup, UnfinishedRegroupIn, UnfinishedRegroupOut},
 	},
 	DeleteGroup: {
 		state:     "group {group} is being deleted",
@@ -175,7 +175,7 @@ var table = [numKinds]row{
 	StartProtection: {
 		state:     "protection of machine {group} is being started",
 		advice:    retrySoon,
-		blockedBy: []Kind{Cutover, Failback, Replace, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut, Import},
+		blockedBy: []Kind{Cutover, Failback, Replace, PendingDecision, Revert, UnfinishedRevert, Regroup, FinishRegroup, UnfinishedRegroupIn, UnfinishedRegroupOut, Import},
 	},
 	StopProtection: {
 		state:     "protection of machine {group} is being stopped",
@@ -243,8 +243,8 @@ var table = [numKinds]row{
 		state:  "a revert in group {group} is not finished",
 		advice: api.Step("wait for it to finish; if it has stopped, this command shows how to continue it", "weir status"),
 	},
-	UnfinishedMoveIn:  {state: moveInFlight, advice: waitForMove},
-	UnfinishedMoveOut: {state: moveInFlight, advice: waitForMove},
+	UnfinishedRegroupIn:  {state: regroupInFlight, advice: waitForRegroup},
+	UnfinishedRegroupOut: {state: regroupInFlight, advice: waitForRegroup},
 	MachineCopy: {
 		state:  "group {group} is the copy of a protected machine, and only the machine's protector may change it",
 		advice: "to use the data, clone or export a recovery point, or fail over",

@@ -63,9 +63,9 @@ func (g *Group) SetLifetime(name string, end ident.Seq, life Lifetime) error {
 	})
 }
 
-// MoveExpiry durably gives the expiry of a renamed snapshot, if it has one, to the new name. The
+// RenameExpiry durably gives the expiry of a renamed snapshot, if it has one, to the new name. The
 // expiry keeps its place, because a schedule's expiries are in the order of their snapshots.
-func (g *Group) MoveExpiry(from, to string, end ident.Seq) error {
+func (g *Group) RenameExpiry(from, to string, end ident.Seq) error {
 	return g.Record.Change(func(r *Record) {
 		r.Expiries = slices.DeleteFunc(slices.Clone(r.Expiries), func(e Expiry) bool { return e.Name == to })
 		for i, e := range r.Expiries {

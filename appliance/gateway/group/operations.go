@@ -102,9 +102,9 @@ func (g *Group) Moved() bool {
 	return errors.Is(g.Diverged.Get(), ErrMoved) && (g.CutoverRunning() || g.cutoverTo.Load() != nil)
 }
 
-// MoveDestination returns the group that a volume is moving to, or "" if no move of it is running.
-func (g *Group) MoveDestination(volume string) string {
-	op, _ := g.Gate.Running(volume, gate.Move, gate.FinishMove)
+// RegroupDestination returns the group that a volume is moving to, or "" if no move of it is running.
+func (g *Group) RegroupDestination(volume string) string {
+	op, _ := g.Gate.Running(volume, gate.Regroup, gate.FinishRegroup)
 	return op.Target
 }
 
@@ -151,28 +151,28 @@ func (c *LeftCopy) strandedError() error {
 			"weir volume move "+shell.Word(c.Name)+" --group "+shell.Word(c.In.Name)))
 }
 
-// AwaitDisksMoved waits until the standby disks of a moved volume belong to its new group.
-func (s *Set) AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
+// AwaitDisksReassigned waits until the standby disks of a moved volume belong to its new group.
+func (s *Set) AwaitDisksReassigned(ctx context.Context, v *intercept.Volume) error {
 	for s.LeftCopyOf(v.ID().String()) != nil {
-		if backoff.Sleep(ctx, MovePoll) != nil {
+		if backoff.Sleep(ctx, RegroupPoll) != nil {
 			return apierr.Timeout(ctx, "the move of volume "+v.Name()+" is not finished")
 		}
 	}
 	return nil
 }
 
-// UnfinishedMoves reports to the gate of g the moves into and out of g whose old copy has not been
+// UnfinishedRegroupings reports to the gate of g the moves into and out of g whose old copy has not been
 // dropped yet.
-func (s *Set) UnfinishedMoves(g *Group) (ops []gate.Op) {
+func (s *Set) UnfinishedRegroupings(g *Group) (ops []gate.Op) {
 	for _, c := range s.LeftCopies() {
 		if c.In == g {
-			ops = append(ops, gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name})
+			ops = append(ops, gate.Op{Kind: gate.UnfinishedRegroupOut, Subject: c.Name})
 		} else if VolumeIn(g.Path, c.ID.String()) != nil {
-			ops = append(ops, gate.Op{Kind: gate.UnfinishedMoveIn, Subject: c.Name})
+			ops = append(ops, gate.Op{Kind: gate.UnfinishedRegroupIn, Subject: c.Name})
 		}
 	}
 	return ops
 }
 
-// MovePoll is the interval between checks of whether a move has finished.
-const MovePoll = 20 * time.Millisecond
+// RegroupPoll is the interval between checks of whether a move has finished.
+const RegroupPoll = 20 * time.Millisecond

@@ -46,9 +46,9 @@ func (s *Set) BeginChange() (end func()) {
 	return s.changes.Unlock
 }
 
-// MoveVolume moves v to another group. Lookups by name find it in one of the two groups throughout.
-func (s *Set) MoveVolume(ctx context.Context, v *intercept.Volume, to *Group, report func(copied, left int64)) (intercept.MoveStats, error) {
-	return v.MoveTo(ctx, to.Path, intercept.MoveOptions{Lists: &s.lists, Report: report})
+// RegroupVolume moves v to another group. Lookups by name find it in one of the two groups throughout.
+func (s *Set) RegroupVolume(ctx context.Context, v *intercept.Volume, to *Group, report func(copied, left int64)) (intercept.RegroupStats, error) {
+	return v.Regroup(ctx, to.Path, intercept.RegroupOptions{Lists: &s.lists, Report: report})
 }
 
 // Up returns an error at a provider node, and while the system is starting.
@@ -296,7 +296,7 @@ func (s *Set) checkNameFree(name string, restoring bool, exempt func(*Entry) boo
 	defer s.lists.RUnlock()
 
 	if c := s.LeftCopyOf(name); !restoring && c != nil { // only a group that is being restored may bring such a name
-		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
+		return gate.Op{Kind: gate.UnfinishedRegroupOut, Subject: c.Name}.Refusal(c.In.Name)
 	}
 
 	for _, entry := range s.All() {

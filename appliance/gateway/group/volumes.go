@@ -30,7 +30,7 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 	return func(v *intercept.Volume) api.Volume {
 		out := describeVolume(v)
 		out.Group, out.GroupID = g.Name, g.Path.ID().String()
-		out.MovingTo, out.Configured = g.MoveDestination(v.Name()), g.Shared.Configured(v.Name())
+		out.MovingTo, out.Configured = g.RegroupDestination(v.Name()), g.Shared.Configured(v.Name())
 
 		if state, ok := states[v.ID()]; ok {
 			out.State = state.String()

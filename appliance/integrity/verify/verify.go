@@ -54,7 +54,7 @@ type Alerts interface {
 // Groups is the part of group.Set that this package uses.
 type Groups interface {
 	All() []*group.Entry
-	AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error
+	AwaitDisksReassigned(ctx context.Context, v *intercept.Volume) error
 	Up() error
 	Volume(name string) (*group.Group, *intercept.Volume, error)
 	WrapError(group string, err error) error
@@ -511,7 +511,7 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	if err := cmp.Or(s.groups.AwaitDisksMoved(ctx, v), g.ConfiguredDisks.Wait(ctx, v.Name(), report)); err != nil {
+	if err := cmp.Or(s.groups.AwaitDisksReassigned(ctx, v), g.ConfiguredDisks.Wait(ctx, v.Name(), report)); err != nil {
 		return api.WaitResult{}, err
 	}
 

@@ -22,8 +22,8 @@ const (
 	lagMax = 1024
 	// promotionLag is how many points a node that joins a group may lag when it becomes a replica.
 	promotionLag = 2
-	// movesMax bounds the Raft entries of one round.
-	movesMax = 64
+	// proposalsMax bounds the Raft entries of one round.
+	proposalsMax = 64
 )
 
 // Objects is the garbage collection of the bucket. cloud.Collector implements it.
@@ -89,7 +89,7 @@ func (h *Housekeeper) Run(ctx context.Context) {
 			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
 		})
 
-		cmds = append(cmds, h.moves()...)
+		cmds = append(cmds, h.reassignments()...)
 		if p := consensus.View(h.raft, func(s *meta.State) *meta.Prefer { return space.plan(s, time.Now()) }); p != nil {
 			h.log.Info("moving a replica off a node that is short of space", "group", p.Group, "nodes", p.Nodes)
 			cmds = append(cmds, p)
@@ -134,19 +134,19 @@ func (h *Housekeeper) prune(ctx context.Context, walks retentionScans, selected 
 	return nil
 }
 
-// moves returns the commands that move groups towards their intended nodes. A joining node that has
+// reassignments returns the commands that move groups towards their intended nodes. A joining node that has
 // ingested a group becomes a replica, and a surplus replica leaves once the others have its
 // content. A new replica may lack the newest points, because their wire packs are on a quorum of
 // the others.
-func (h *Housekeeper) moves() []meta.Command {
+func (h *Housekeeper) reassignments() []meta.Command {
 	var cmds []meta.Command
 	h.raft.Read(func(s *meta.State) {
 		nodes := members.NodeIDs(s)
 		for _, g := range s.Groups() {
-			if len(cmds) == movesMax {
+			if len(cmds) == proposalsMax {
 				return
 			}
-			if p := h.move(s, g, nodes); p != nil {
+			if p := h.reassignment(s, g, nodes); p != nil {
 				cmds = append(cmds, p)
 			}
 		}
@@ -155,7 +155,7 @@ func (h *Housekeeper) moves() []meta.Command {
 	return cmds
 }
 
-func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
+func (h *Housekeeper) reassignment(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
 	if p := s.SurplusRemoval(g.ID); p != nil {
 		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.CountUnavailable(s, g, p.After) > 0 {
 			return nil

@@ -19,7 +19,7 @@ func defaultRuleUpgrades(s *meta.State, lastReport func(id string) members.Repor
 		return !hasSpaceForAWeek(r)
 	}
 	for _, g := range s.Groups() {
-		if g.Origin == meta.RuleOutdated && s.QuotaOf(g.ID) == 0 && !slices.ContainsFunc(g.Replicas, short) && len(cmds) < movesMax {
+		if g.Origin == meta.RuleOutdated && s.QuotaOf(g.ID) == 0 && !slices.ContainsFunc(g.Replicas, short) && len(cmds) < proposalsMax {
 			cmds = append(cmds, &meta.AdoptDefault{Group: g.ID})
 		}
 	}

@@ -146,7 +146,7 @@ func (s *DiskService) MoveDisks(ctx context.Context, r *rpc.MoveDisksRequest) (*
 
 	err := s.levels.RequireEnabled(ctx, meta.LevelDeltas)
 	if err == nil && !r.GetCheck() {
-		_, err = s.raft.Propose(&meta.MoveDisks{Volume: ident.VolumeID{UUID: volume}, From: from, To: to})
+		_, err = s.raft.Propose(&meta.ReassignDisks{Volume: ident.VolumeID{UUID: volume}, From: from, To: to})
 	}
 	return &rpc.MoveDisksReply{}, err
 }

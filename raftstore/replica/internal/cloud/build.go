@@ -85,7 +85,7 @@ func (b *objectBuilder) build(ctx context.Context, frames []store.Frame) (o *new
 		Cold:      storepack.IsShared(frames[0].Ref.Pack),
 	}
 
-	m, err := b.s.Index.NewMover()
+	m, err := b.s.Index.NewRelocator()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -149,7 +149,7 @@ func (b *objectBuilder) findCopies(ctx context.Context, frames []store.Frame) er
 }
 
 // add adds the live blocks of a frame.
-func (b *objectBuilder) add(m *index.Mover, f *store.Frame) error {
+func (b *objectBuilder) add(m *index.Relocator, f *store.Frame) error {
 	if no := f.Ref.Pack; !storepack.IsShared(no) {
 		if !b.s.PackStore.Pin(no) {
 			return nil // its blocks have died or moved

@@ -189,7 +189,7 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 		}
 	}
 
-	if err := x.move(ctx, g, candidatesOf(o, c, pinned)); err != nil {
+	if err := x.relocate(ctx, g, candidatesOf(o, c, pinned)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 	}
 	if err := x.account(o, c, pinned); err != nil {
@@ -231,8 +231,8 @@ func (x *Indexer) account(o BucketObject, c *storepack.Catalogue, pinned map[uin
 	return err
 }
 
-// move updates the entries in batches, holding the group's work lock for each batch.
-func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*candidates) error {
+// relocate updates the entries in batches, holding the group's work lock for each batch.
+func (x *Indexer) relocate(ctx context.Context, g *group.Group, all map[slotOf]*candidates) error {
 	slots := slices.Collect(maps.Keys(all))
 	for len(slots) > 0 {
 		if err := ctx.Err(); err != nil {
@@ -240,7 +240,7 @@ func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*cand
 		}
 		n := min(len(slots), indexBatch)
 		var err error
-		g.Exclusive(func() { err = x.moveSome(g, slots[:n], all) })
+		g.Exclusive(func() { err = x.relocateSome(g, slots[:n], all) })
 		if err != nil {
 			return err
 		}
@@ -250,13 +250,13 @@ func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*cand
 	return nil
 }
 
-func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candidates) error {
+func (x *Indexer) relocateSome(g *group.Group, slots []slotOf, all map[slotOf]*candidates) error {
 	_, numbers, err := x.s.VolumesOf(g.ID())
 	if err != nil {
 		return err
 	}
 
-	m, err := x.s.Index.NewMover()
+	m, err := x.s.Index.NewRelocator()
 	if err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 	locked := x.s.Locked(g.ID())
 	for _, at := range slots {
 		for _, volume := range numbers[at.volume] {
-			if err = moveSlot(m, volume, at.slot, all[at], locked); err != nil {
+			if err = relocateSlot(m, volume, at.slot, all[at], locked); err != nil {
 				return errors.Join(err, m.Close())
 			}
 		}
@@ -273,7 +273,7 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 	return errors.Join(m.Commit(), m.Close())
 }
 
-func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates, locked bool) error {
+func relocateSlot(m *index.Relocator, volume uint32, slot uint64, have *candidates, locked bool) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
@@ -301,7 +301,7 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates, lock
 	if len(to) == 0 {
 		return nil
 	}
-	return m.Move(volume, slot, to)
+	return m.Relocate(volume, slot, to)
 }
 
 // betterLocation returns the location in an object that an entry should use for block b. It prefers

@@ -35,12 +35,12 @@ func TestForgedLeafDoesNotReplaceSharedBlock(t *testing.T) {
 		older = now
 	}
 
-	m, err := d.NewMover()
+	m, err := d.NewRelocator()
 	must(err)
 	defer m.Close()
 
 	forged := candidate{object: in(3).Pack, point: 2, block: storepack.BlockHead{Leaf: 7}, loc: in(3)}
-	must(errors.Join(moveSlot(m, 1, 0, &candidates{{forged}}, false), m.Commit()))
+	must(errors.Join(relocateSlot(m, 1, 0, &candidates{{forged}}, false), m.Commit()))
 	entries, err := m.Entries(1, 0)
 	must(err)
 

@@ -38,7 +38,7 @@ func (j *job) referencedFrames() map[storepack.Ref]bool {
 
 // deltaGain estimates the bytes that deltas would save. An error only lowers the estimate.
 func (j *job) deltaGain() (bytes int64) {
-	m, err := j.s.Index.NewMover()
+	m, err := j.s.Index.NewRelocator()
 	if err != nil {
 		return 0
 	}

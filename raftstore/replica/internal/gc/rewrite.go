@@ -123,7 +123,7 @@ func (e *rewriter) step(parts []store.Part) (err error) {
 		return err
 	}
 
-	e.group.Exclusive(func() { err = e.move() })
+	e.group.Exclusive(func() { err = e.relocate() })
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (e *rewriter) write(parts []store.Part) (err error) {
 		return cmp.Or(cmp.Compare(a.Frame.Head.Volume, b.Frame.Head.Volume), cmp.Compare(a.Frame.Head.Point, b.Frame.Head.Point))
 	})
 
-	m, err := e.s.Index.NewMover()
+	m, err := e.s.Index.NewRelocator()
 	if err != nil {
 		return err
 	}
@@ -211,8 +211,8 @@ func (e *rewriter) append(b *storepack.Builder, bytes *int64) ([]storepack.Ref, 
 	return refs, e.s.Index.Packs.UpdateState(batch.Pack(), func(s *index.PackState) { s.Cold = true })
 }
 
-// move updates the index entries. The caller holds the group's work lock.
-func (e *rewriter) move() error {
+// relocate updates the index entries. The caller holds the group's work lock.
+func (e *rewriter) relocate() error {
 	type volumeSlot struct {
 		volume uint32
 		slot   uint64
@@ -240,13 +240,13 @@ func (e *rewriter) move() error {
 		include(p.Address)
 	}
 
-	m, err := e.s.Index.NewMover()
+	m, err := e.s.Index.NewRelocator()
 	if err != nil {
 		return err
 	}
 
 	for p := range slots {
-		if err := m.MoveWithDeltas(p.volume, p.slot, to, deltas); err != nil {
+		if err := m.RelocateWithDeltas(p.volume, p.slot, to, deltas); err != nil {
 			return errors.Join(err, m.Close())
 		}
 	}

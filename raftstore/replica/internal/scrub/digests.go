@@ -121,7 +121,7 @@ func (d *digester) changedSlots(ctx context.Context) (*roaring64.Bitmap, error) 
 }
 
 func (d *digester) step(slots []uint64) error {
-	m, err := d.s.Index.NewMover()
+	m, err := d.s.Index.NewRelocator()
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (d *digester) step(slots []uint64) error {
 
 // slot adds the new digests of a slot's entries to found. Blocks with the same location have the
 // same content.
-func (d *digester) slot(m *index.Mover, frames *storepack.Reader, slot uint64, found map[index.Written]index.SlotDigests) error {
+func (d *digester) slot(m *index.Relocator, frames *storepack.Reader, slot uint64, found map[index.Written]index.SlotDigests) error {
 	entries, err := m.Entries(d.volume, slot)
 	if err != nil {
 		return err

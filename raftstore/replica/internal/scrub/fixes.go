@@ -67,7 +67,7 @@ func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
 // first. It considers only the blocks that among accepts. It does not hold the work lock, so
 // reading blocks, possibly from the bucket, does not delay new points.
 func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool) error {
-	return k.withMover(func(m *index.Mover) error {
+	return k.withRelocator(func(m *index.Relocator) error {
 		fixes, err := k.fixes(m, b, slot, first, content, among)
 		if err != nil || len(fixes) == 0 {
 			return err
@@ -90,9 +90,9 @@ func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, amon
 	})
 }
 
-// withMover calls f with a Mover that sees the current state of the index.
-func (k *pass) withMover(f func(*index.Mover) error) error {
-	m, err := k.s.Index.NewMover()
+// withRelocator calls f with a Relocator that sees the current state of the index.
+func (k *pass) withRelocator(f func(*index.Relocator) error) error {
+	m, err := k.s.Index.NewRelocator()
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 // fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block
 // first.
 func (k *pass) fixes(
-	m *index.Mover, batch *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool,
+	m *index.Relocator, batch *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool,
 ) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
 	for _, volume := range slices.Backward(batch.numbers) { // the oldest entry comes last
@@ -187,7 +187,7 @@ func (k *pass) commit(b *fixBatch) (int64, error) {
 
 	g.Exclusive(func() {
 		if err = k.s.Index.ForgetUnfinished(b.group); err == nil { // only committed entries may get references
-			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, b) })
+			err = k.withRelocator(func(m *index.Relocator) error { return k.storeFixes(m, b) })
 		}
 	})
 
@@ -198,7 +198,7 @@ func (k *pass) commit(b *fixBatch) (int64, error) {
 }
 
 // storeFixes stores the blocks durably, and redirects the entries of all points to them.
-func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
+func (k *pass) storeFixes(m *index.Relocator, b *fixBatch) error {
 	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, b.group)
 	if err != nil {
 		return err
@@ -235,7 +235,7 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 			if err := k.addReferences(&references, m, b, volume, slot, to); err != nil {
 				return err
 			}
-			if err := m.Move(volume, slot, to); err != nil {
+			if err := m.Relocate(volume, slot, to); err != nil {
 				return err
 			}
 		}
@@ -252,7 +252,7 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 
 // addReferences adds references for the entries of a slot that shared a damaged block, because its
 // new frame names only one address.
-func (k *pass) addReferences(list *storepack.References, m *index.Mover, b *fixBatch, volume uint32, slot uint64, to map[index.Loc]index.Loc) error {
+func (k *pass) addReferences(list *storepack.References, m *index.Relocator, b *fixBatch, volume uint32, slot uint64, to map[index.Loc]index.Loc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil || !k.s.Index.HasReferences() {
 		return err

@@ -59,7 +59,7 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	}
 
 	return total + n, k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
-		return k.withMover(func(m *index.Mover) error {
+		return k.withRelocator(func(m *index.Relocator) error {
 			return k.suspects(m, b.numbers, slot, first, (len(part)+leaf.BlockSize-1)/leaf.BlockSize)
 		})
 	})
@@ -79,7 +79,7 @@ func (k *pass) eachSlot(off int64, content []byte, f func(slot uint64, first int
 }
 
 // suspects records which of count blocks of a slot, starting at first, are unreadable.
-func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, count int) error {
+func (k *pass) suspects(m *index.Relocator, numbers []uint32, slot uint64, first, count int) error {
 	for _, volume := range numbers {
 		entries, err := m.Entries(volume, slot)
 		if err != nil {

@@ -194,11 +194,11 @@ func (p Part) blocks() []Block {
 
 // LiveBlocks returns the blocks of p that some point still needs. It searches the slot's history
 // under all numbers of its volume.
-func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Block, error) {
+func LiveBlocks(relocator *index.Relocator, numbers map[uint32][]uint32, p Part) ([]Block, error) {
 	head, blocks := &p.Frame.Head, p.blocks()
 	var live, bases uint16
 	for _, volume := range numbers[head.Volume] {
-		entries, err := mover.Entries(volume, p.Slot)
+		entries, err := relocator.Entries(volume, p.Slot)
 		if err != nil {
 			return nil, err
 		}

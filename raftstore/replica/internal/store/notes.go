@@ -24,7 +24,7 @@ func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 
 func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 	n := notes{s: s, b: storepack.Builder{Reclaims: true}}
-	if n.m, err = s.Index.NewMover(); err != nil {
+	if n.m, err = s.Index.NewRelocator(); err != nil {
 		return false, err
 	}
 
@@ -53,7 +53,7 @@ func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 // notes collects the notes of a pack that are still needed.
 type notes struct {
 	s      *Store
-	m      *index.Mover
+	m      *index.Relocator
 	b      storepack.Builder
 	frames uint32 // intact frames so far
 	volume uint32 // volume, point and last slot of the frame that is being built

@@ -163,7 +163,7 @@ func (w *Writer) noting(read ReadFrame) ReadFrame {
 func (w *Writer) Skipped(ref storepack.Ref) bool { return w.unreadable[ref] != nil }
 
 // place decides whether the next block of Placed is written or shared. Blocks with the same old
-// location get the same new one, because index.Mover cannot tell them apart.
+// location get the same new one, because index.Relocator cannot tell them apart.
 func (w *Writer) place(k Block, data []byte) (Placement, error) {
 	if w.Copies == nil {
 		return Placement{Block: k}, nil

@@ -92,7 +92,7 @@ func (m *moving) isIn(group string) {
 
 // move calls at when the step is first reported.
 func (m *moving) move(ctx context.Context, group, step string, at func()) (api.VolumeMoved, error) {
-	return m.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: group}, func(p api.Progress) {
+	return m.regrouper.RegroupVolume(ctx, "web", api.VolumeMove{Group: group}, func(p api.Progress) {
 		if p.What == step {
 			step = "none"
 			at()
@@ -200,7 +200,7 @@ func TestRestoreDuringMove(t *testing.T) {
 	m, ctx := startMoving(t), t.Context()
 	shop, _ := m.groups.Find("shop")
 	_, web, _ := m.groups.Volume("web")
-	_, err := web.MoveTo(ctx, shop.Path, intercept.MoveOptions{Report: func(copied, _ int64) {
+	_, err := web.Regroup(ctx, shop.Path, intercept.RegroupOptions{Report: func(copied, _ int64) {
 		if copied > 0 {
 			m.ok(shop.SealAndCommit(ctx))
 			shop.Path.Fence(errors.New("its disk is lost"))
@@ -221,7 +221,7 @@ func TestRestoreDuringMove(t *testing.T) {
 
 	testenv.Until(t, "the restored group", func() bool {
 		g, err := m.groups.Find("shop")
-		return err == nil && g.CheckReplicating() == nil && g.Gate.Check(gate.Op{Kind: gate.Move}) == nil
+		return err == nil && g.CheckReplicating() == nil && g.Gate.Check(gate.Op{Kind: gate.Regroup}) == nil
 	})
 
 	m.ok(m.move(ctx, "shop", "", nil))
@@ -234,11 +234,11 @@ func TestMoveAdoptedImage(t *testing.T) {
 	m.ok(nil, os.WriteFile(image, want, 0o600))
 	m.ok(m.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "old", Adopt: image}))
 	m.ok(m.verifier.Wait(ctx, "old", quiet))
-	m.refused(m.mover.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop"}, quiet))
+	m.refused(m.regrouper.RegroupVolume(ctx, "old", api.VolumeMove{Group: "shop"}, quiet))
 	c := dial(t, m.System, "old")
 	copy(want, "new!")
 	m.ok(nil, errors.Join(c.WriteAt(want[:4096], 0, false), c.Close()))
-	m.ok(m.mover.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
+	m.ok(m.regrouper.RegroupVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
 	m.shows("old", want)
 
 	if left, _ := os.ReadFile(image); !bytes.Equal(left, want) {
@@ -327,7 +327,7 @@ func BenchmarkMove(b *testing.B) {
 	for groups := []string{"shop", "main"}; b.Loop(); slices.Reverse(groups) {
 		to, _ := s.groups.Find(groups[0])
 		before := to.Home.Traffic.Sent.Load()
-		moved, err1 := s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: to.Name}, quiet)
+		moved, err1 := s.regrouper.RegroupVolume(ctx, "web", api.VolumeMove{Group: to.Name}, quiet)
 		moment, err2 := s.points.CreateMoment(ctx, api.MomentCreate{Name: fmt.Sprint("m", before), Groups: groups})
 		if err := errors.Join(err1, err2); err != nil {
 			b.Error(err)

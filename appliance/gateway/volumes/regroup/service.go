@@ -18,19 +18,19 @@ import (
 
 const finishTime = 30 * time.Second // bounds one background attempt to finish a move
 
-// Mover moves volumes between groups, and finishes moves that a crash or a cancellation
+// Service moves volumes between groups, and finishes moves that a crash or a cancellation
 // interrupted. It stores nothing, because the groups' volume tables show the state of each move.
-type Mover struct {
+type Service struct {
 	groups *group.Set
 }
 
 // New returns the service for the groups in a set.
-func New(groups *group.Set) *Mover {
-	return &Mover{groups: groups}
+func New(groups *group.Set) *Service {
+	return &Service{groups: groups}
 }
 
-// MoveVolume implements admin.Mover.
-func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, report func(api.Progress)) (out api.VolumeMoved, err error) {
+// RegroupVolume implements admin.Regrouper.
+func (s *Service) RegroupVolume(ctx context.Context, name string, in api.VolumeMove, report func(api.Progress)) (out api.VolumeMoved, err error) {
 	to, err := s.groups.Find(in.Group)
 	if err != nil {
 		return out, api.At("group", err)
@@ -50,11 +50,11 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 			api.Step("nothing was changed; name another group. To create one", "weir group create GROUP")))
 	}
 
-	m := &volumeMove{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
+	m := &regrouping{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
 	if from == to {
 		err = from.Gate.Check(gate.Op{Kind: gate.ChangeVolume, Subject: m.name}) // another move may be taking it away
 	} else {
-		err = m.run(ctx, gate.Move, func(ctx context.Context) error { return m.move(ctx, v, in.CopyImage, &out) })
+		err = m.run(ctx, gate.Regroup, func(ctx context.Context) error { return m.regroup(ctx, v, in.CopyImage, &out) })
 	}
 
 	if err != nil {
@@ -74,11 +74,11 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 
 // awaitEarlier looks up a volume. If an earlier move of it is being finished, it waits for that
 // first.
-func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
+func (s *Service) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
 	var shown *api.Progress
 	for {
 		g, v, err := s.groups.Volume(name)
-		if err != nil || s.groups.LeftCopyOf(name) == nil && g.MoveDestination(v.Name()) != g.Name {
+		if err != nil || s.groups.LeftCopyOf(name) == nil && g.RegroupDestination(v.Name()) != g.Name {
 			return g, v, err
 		}
 		if err := g.CheckReplicating(); err != nil {
@@ -93,7 +93,7 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 			report(now)
 		}
 
-		if backoff.Sleep(ctx, group.MovePoll) != nil {
+		if backoff.Sleep(ctx, group.RegroupPoll) != nil {
 			return nil, nil, apierr.Timeout(ctx, "its earlier move is not finished")
 		}
 	}
@@ -101,7 +101,7 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 
 // takeBack turns the copy that a volume left in a group back into the volume, if no other group can
 // have it.
-func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err error) {
+func (s *Service) takeBack(name string, to *group.Group) (warnings []string, err error) {
 	defer s.groups.BeginChange()()
 	c := s.groups.LeftCopyOf(name)
 	if _, v, _ := s.groups.LookUp(name); v != nil || c == nil || c.In != to {
@@ -126,7 +126,7 @@ func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err e
 
 // FinishAll makes one attempt to finish each interrupted move whose volume has reached its new
 // group.
-func (s *Mover) FinishAll(ctx context.Context) {
+func (s *Service) FinishAll(ctx context.Context) {
 	var finishing sync.WaitGroup
 	for _, c := range s.groups.LeftCopies() {
 		to, _, err := s.groups.LookUp(c.ID.String())
@@ -134,11 +134,11 @@ func (s *Mover) FinishAll(ctx context.Context) {
 			continue
 		}
 
-		m := &volumeMove{groups: s.groups, id: c.ID, name: c.Name, from: c.In, to: to, report: func(api.Progress) {}}
+		m := &regrouping{groups: s.groups, id: c.ID, name: c.Name, from: c.In, to: to, report: func(api.Progress) {}}
 		finishing.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, finishTime)
 			defer cancel()
-			if err := m.run(ctx, gate.FinishMove, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
+			if err := m.run(ctx, gate.FinishRegroup, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
 				to.Proc.Log.Warn("a move is not finished yet", "volume", c.Name, "group", to.Name, "err", err)
 				_ = backoff.Sleep(ctx, 5*time.Second)
 			}

@@ -25,8 +25,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// volumeMove is the move of one volume between two groups.
-type volumeMove struct {
+// regrouping is the move of one volume between two groups.
+type regrouping struct {
 	groups   *group.Set
 	id       ident.VolumeID
 	name     string
@@ -35,7 +35,7 @@ type volumeMove struct {
 }
 
 // run calls work as an operation of the given kind in both groups. Closing either group cancels it.
-func (m *volumeMove) run(ctx context.Context, kind gate.Kind, work func(context.Context) error) error {
+func (m *regrouping) run(ctx context.Context, kind gate.Kind, work func(context.Context) error) error {
 	ctx, end, err := m.begin(ctx, gate.Op{Kind: kind, Subject: m.name, Target: m.to.Name})
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (m *volumeMove) run(ctx context.Context, kind gate.Kind, work func(context.
 	return work(ctx)
 }
 
-func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, end func(), err error) {
+func (m *regrouping) begin(ctx context.Context, op gate.Op) (_ context.Context, end func(), err error) {
 	defer m.groups.BeginChange()()
 	if serving := m.groups.Serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
 		return nil, nil, fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.Name, m.to.Name)
@@ -68,13 +68,13 @@ func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, 
 }
 
 // move performs all steps of a move.
-func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
+func (m *regrouping) regroup(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
 	err := m.check(ctx, v, copyImage)
 	if err == nil { // the copy skips what the leaf table calls a hole
 		err = m.from.CheckReplicated(ctx, v)
 	}
 
-	var moved intercept.MoveStats
+	var moved intercept.RegroupStats
 	if err == nil {
 		moved, err = m.copy(ctx, v)
 	}
@@ -96,7 +96,7 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	return nil
 }
 
-func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
+func (m *regrouping) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 
@@ -116,7 +116,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 	}
 
 	if m.from.Purged() { // the cluster has no disks of the group, and can add none
-		return m.moveDisks(ctx, true)
+		return m.reassignDisks(ctx, true)
 	}
 
 	if m.from.ConfiguredDisks.Pending(m.name) {
@@ -124,7 +124,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 			api.Step("to see why, run", "weir wait "+shell.Word(m.name)))
 	}
 
-	if err := m.moveDisks(ctx, true); err != nil {
+	if err := m.reassignDisks(ctx, true); err != nil {
 		return err
 	}
 
@@ -176,11 +176,11 @@ func (p *copyProgress) reportLocked(waiting string) {
 }
 
 // copy has the write path copy the volume and switch it to the new group.
-func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.MoveStats, error) {
+func (m *regrouping) copy(ctx context.Context, v *intercept.Volume) (intercept.RegroupStats, error) {
 	for _, h := range m.to.Path.HiddenVolumes() {
 		if h.ID == m.id && !h.Left { // left by an attempt that had no space to delete it
 			if err := h.Drop(); err != nil {
-				return intercept.MoveStats{}, err
+				return intercept.RegroupStats{}, err
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	})
 
 	var told time.Time
-	moved, err := m.groups.MoveVolume(ctx, v, m.to, func(copied, left int64) {
+	moved, err := m.groups.RegroupVolume(ctx, v, m.to, func(copied, left int64) {
 		if err := m.checkQuota(left); err != nil && told.IsZero() {
 			cancel(err)
 		}
@@ -226,7 +226,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 
 // checkQuota refuses n more bytes if they could exhaust the new group's quota, which would also
 // block the points of its other volumes.
-func (m *volumeMove) checkQuota(n int64) error {
+func (m *regrouping) checkQuota(n int64) error {
 	if q := m.to.Quota(); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
 		return api.WithAdvice(fmt.Errorf("%w: the quota of group %s, %s, may have no space for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
 			api.Step(fmt.Sprintf("raise it above %d MiB with", (q.Held+n)>>20+1), "weir group quota "+shell.Word(m.to.Name)+" SIZE"))
@@ -235,7 +235,7 @@ func (m *volumeMove) checkQuota(n int64) error {
 }
 
 // arrived updates both groups' records, and applies the volume's own settings in the new group.
-func (m *volumeMove) arrived() error {
+func (m *regrouping) arrived() error {
 	defer m.groups.BeginChange()()
 	m.to.RecordVolumes()
 	m.from.RecordVolumes()
@@ -245,7 +245,7 @@ func (m *volumeMove) arrived() error {
 }
 
 // warnings lists the protections that the volume has lost by moving.
-func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
+func (m *regrouping) warnings(v *intercept.Volume) (list []string) {
 	lockDays := func(g *group.Group) uint32 {
 		seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
 		return seen.GetKept().GetLockDays()
@@ -265,7 +265,7 @@ func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 
 // finish drops the volume from its old group, after the new group has committed a point that
 // contains it. Every step can be repeated.
-func (m *volumeMove) finish(ctx context.Context) error {
+func (m *regrouping) finish(ctx context.Context) error {
 	left := m.from.LeftCopies()
 	i := slices.IndexFunc(left, func(c group.LeftCopy) bool { return c.ID == m.id })
 	if i < 0 || group.VolumeIn(m.to.Path, m.id.String()) == nil {
@@ -281,7 +281,7 @@ func (m *volumeMove) finish(ctx context.Context) error {
 	}
 
 	m.report(api.Progress{What: "handing over standby disks"})
-	if err := m.moveDisks(ctx, false); err != nil && !m.from.Purged() && !m.to.Purged() {
+	if err := m.reassignDisks(ctx, false); err != nil && !m.from.Purged() && !m.to.Purged() {
 		return err
 	}
 	if err := left[i].Drop(); err != nil {
@@ -295,7 +295,7 @@ func (m *volumeMove) finish(ctx context.Context) error {
 
 // commit returns a committed point of g that contains everything written before the call, or
 // group.ErrRefused.
-func (m *volumeMove) commit(ctx context.Context, g *group.Group) (point ident.Point, err error) {
+func (m *regrouping) commit(ctx context.Context, g *group.Group) (point ident.Point, err error) {
 	err = g.UnlessRefused(ctx, func(ctx context.Context) error {
 		end, err := g.Path.Seal(ctx, "")
 		if err != nil {
@@ -307,9 +307,9 @@ func (m *volumeMove) commit(ctx context.Context, g *group.Group) (point ident.Po
 	return point, err
 }
 
-// moveDisks assigns the volume's standby disks to the new group. If check is set, it only tests
+// reassignDisks assigns the volume's standby disks to the new group. If check is set, it only tests
 // whether the cluster supports moves.
-func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
+func (m *regrouping) reassignDisks(ctx context.Context, check bool) error {
 	from, to := m.from.Path.ID(), m.to.Path.ID()
 	_, err := rpc.NewPointsClient(m.to.Cluster.Conn).MoveDisks(ctx,
 		&rpc.MoveDisksRequest{Volume: m.id.UUID[:], From: from.UUID[:], Group: to.UUID[:], Check: check})
@@ -321,7 +321,7 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 
 // followed waits until the volume's standby disks have reached a point of the new group, and
 // returns them.
-func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
+func (m *regrouping) followed(ctx context.Context) ([]api.Disk, error) {
 	point, err := m.commit(ctx, m.to)
 	if err != nil {
 		return nil, err

@@ -16,10 +16,10 @@ type Entry struct {
 	Slot   Slot
 }
 
-// Mover updates the block locations in entries, so that a store pack can be emptied. Nothing else
-// may write entries of the same volumes between Entries and Commit. A Mover is not safe for
+// Relocator updates the block locations in entries, so that a store pack can be emptied. Nothing else
+// may write entries of the same volumes between Entries and Commit. A Relocator is not safe for
 // concurrent use.
-type Mover struct {
+type Relocator struct {
 	d       *DB
 	r       *Reader
 	batch   writeBatch
@@ -27,18 +27,18 @@ type Mover struct {
 	entries []Entry
 }
 
-// NewMover returns a Mover that sees what was committed before the call.
-func (d *DB) NewMover() (*Mover, error) {
+// NewRelocator returns a Relocator that sees what was committed before the call.
+func (d *DB) NewRelocator() (*Relocator, error) {
 	r, err := d.NewReader()
 	if err != nil {
 		return nil, err
 	}
-	return &Mover{d: d, r: r, batch: d.db.NewBatch(), usage: usageDelta{}}, nil
+	return &Relocator{d: d, r: r, batch: d.db.NewBatch(), usage: usageDelta{}}, nil
 }
 
-// Entries returns the slot's whole history, newest first, as of the Mover's creation or last
+// Entries returns the slot's whole history, newest first, as of the Relocator's creation or last
 // Commit. The result is valid until the next method call.
-func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
+func (m *Relocator) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	m.entries = m.entries[:0]
 	m.r.key = appendSlotKey(m.r.key[:0], volume, slot, 1<<64-1)
 	for ok := m.r.it.SeekGE(m.r.key); ok && m.r.at(volume, slot); ok = m.r.it.Next() {
@@ -52,11 +52,11 @@ func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	return m.entries, m.r.failed()
 }
 
-// Move rewrites the block locations in all entries of a slot according to the map to. The new
-// locations must have whole blocks, and must already be durable. Move may be called only once per
+// Relocate rewrites the block locations in all entries of a slot according to the map to. The new
+// locations must have whole blocks, and must already be durable. Relocate may be called only once per
 // slot.
-func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
-	return m.MoveWithDeltas(volume, slot, to, nil)
+func (m *Relocator) Relocate(volume uint32, slot uint64, to map[Loc]Loc) error {
+	return m.RelocateWithDeltas(volume, slot, to, nil)
 }
 
 // DeltaLoc is the new location of a block that is stored as a delta.
@@ -65,9 +65,9 @@ type DeltaLoc struct {
 	Base Loc // ignored if the block already is a delta, because its base may have moved meanwhile
 }
 
-// move gives b the new locations of its content and its base. A base never moves to a bucket, which
+// relocate gives b the new locations of its content and its base. A base never moves to a bucket, which
 // has only whole blocks.
-func (b *Block) move(whole map[Loc]Loc, deltas map[Loc]DeltaLoc) {
+func (b *Block) relocate(whole map[Loc]Loc, deltas map[Loc]DeltaLoc) {
 	if next, ok := whole[b.Loc]; ok {
 		b.Loc, b.Base = next, Loc{}
 	} else if next, ok := deltas[b.Loc]; ok {
@@ -78,8 +78,8 @@ func (b *Block) move(whole map[Loc]Loc, deltas map[Loc]DeltaLoc) {
 	}
 }
 
-// MoveWithDeltas is like Move, and also moves blocks to deltas. None of those blocks may be a base.
-func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, deltas map[Loc]DeltaLoc) error {
+// RelocateWithDeltas is like Relocate, and also moves blocks to deltas. None of those blocks may be a base.
+func (m *Relocator) RelocateWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, deltas map[Loc]DeltaLoc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, de
 			if was[i].Loc == (Loc{}) {
 				continue
 			}
-			e.Slot[i].move(whole, deltas)
+			e.Slot[i].relocate(whole, deltas)
 			for form := range forms {
 				m.recount(was[i].Locs()[form], older[i].Locs()[form], e.Slot[i].Locs()[form], olderNow[i].Locs()[form])
 			}
@@ -114,7 +114,7 @@ func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, de
 // recount updates the usage counts for a block of an entry that has moved from was to now. In a
 // span of entries with the same location, only the oldest counts. Two spans merge when both move to
 // the same location.
-func (m *Mover) recount(was, olderWas, now, olderNow Loc) {
+func (m *Relocator) recount(was, olderWas, now, olderNow Loc) {
 	before, after := was != (Loc{}) && was != olderWas, now != (Loc{}) && now != olderNow
 	if before && after && was == now {
 		return
@@ -128,7 +128,7 @@ func (m *Mover) recount(was, olderWas, now, olderNow Loc) {
 }
 
 // Commit applies the moves. They are visible on return, also to Entries, and durable after Sync.
-func (m *Mover) Commit() error {
+func (m *Relocator) Commit() error {
 	err := m.usage.write(m.batch)
 	if err == nil {
 		err = m.batch.Commit(pebble.NoSync)
@@ -146,7 +146,7 @@ func (m *Mover) Commit() error {
 }
 
 // Close closes m and discards the uncommitted moves.
-func (m *Mover) Close() error {
+func (m *Relocator) Close() error {
 	var err error
 	if m.batch != nil {
 		err = m.batch.Close()

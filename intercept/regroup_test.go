@@ -114,13 +114,13 @@ func (s *site) take(i int, e *Epoch) error {
 }
 
 // move moves the volume to the other group, and drops the old copy.
-func (s *site) move(h *Handle, report func()) (MoveStats, error) {
+func (s *site) move(h *Handle, report func()) (RegroupStats, error) {
 	from, to := s.groups[0], s.groups[1]
 	if h.Volume().group == to {
 		from, to = to, from
 	}
 
-	moved, err := h.Volume().MoveTo(s.ctx, to, MoveOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) { report() }})
+	moved, err := h.Volume().Regroup(s.ctx, to, RegroupOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) { report() }})
 	if err != nil {
 		return moved, err
 	}
@@ -296,7 +296,7 @@ func cutMove(t *testing.T, seed uint64, k int, fault error, mirrored bool) (fire
 	s = openSite(t, opt, Open)
 	defer s.close()
 
-	_, err = RecoverMoves(s.groups[:])
+	_, err = RecoverRegroupings(s.groups[:])
 	found := append(s.groups[0].Volumes(), s.groups[1].Volumes()...)
 	if err != nil || len(found) != 1 || found[0].ID() != h.Volume().ID() || found[0].Name() != "web" {
 		t.Fatalf("%v at %d: %d volumes, %v", fault, k, len(found), err)
@@ -398,8 +398,8 @@ func TestMoveGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 
-	_, err := v.MoveTo(ctx, s.groups[1], MoveOptions{Report: func(_, _ int64) {
-		_, twice := v.MoveTo(ctx, s.groups[1], MoveOptions{})
+	_, err := v.Regroup(ctx, s.groups[1], RegroupOptions{Report: func(_, _ int64) {
+		_, twice := v.Regroup(ctx, s.groups[1], RegroupOptions{})
 		for i, err := range []error{twice, v.Resize(2 * mib), s.groups[0].DeleteVolume("web")} {
 			if !errors.Is(err, ErrBusy) {
 				t.Errorf("change %d during the move: %v", i, err)

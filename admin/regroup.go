@@ -7,12 +7,12 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Mover moves volumes between the groups of a gateway.
-type Mover interface {
-	// MoveVolume returns when the new group has committed the volume and its standby disks are up
+// Regrouper moves volumes between the groups of a gateway.
+type Regrouper interface {
+	// RegroupVolume returns when the new group has committed the volume and its standby disks are up
 	// to date. If ctx or the process ends during the copy, the move is undone. After the copy, the
 	// move is always completed.
-	MoveVolume(ctx context.Context, volume string, in api.VolumeMove, report func(api.Progress)) (api.VolumeMoved, error)
+	RegroupVolume(ctx context.Context, volume string, in api.VolumeMove, report func(api.Progress)) (api.VolumeMoved, error)
 }
 
 // Moments creates, finds and deletes snapshots that span several groups. Any of its points
@@ -23,10 +23,10 @@ type Moments interface {
 	DeleteMoment(ctx context.Context, group, point string) error
 }
 
-func moveRoutes(b Backend) []*route {
+func regroupRoutes(b Backend) []*route {
 	return []*route{
 		progressRoute(calls.MoveVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeMove], report func(api.Progress)) (api.VolumeMoved, error) {
-			return b.Mover.MoveVolume(ctx, in.Volume, in.Body, report)
+			return b.Regrouper.RegroupVolume(ctx, in.Volume, in.Body, report)
 		}),
 		jsonRoute(calls.CreateMoment, func(ctx context.Context, in calls.With[api.MomentCreate]) (api.Moment, error) {
 			return b.Moments.CreateMoment(ctx, in.Body)

@@ -15,26 +15,26 @@ import (
 )
 
 const (
-	moveRestBytes = 1 << 20                // remainder that is small enough to copy while writes are blocked
-	moveHoldMax   = 250 * time.Millisecond // longest hold, not counting the two log records that complete the move
-	movePause     = 50 * time.Millisecond  // between two holds
+	regroupRestBytes = 1 << 20                // remainder that is small enough to copy while writes are blocked
+	regroupHoldMax   = 250 * time.Millisecond // longest hold, not counting the two log records that complete the move
+	regroupPause     = 50 * time.Millisecond  // between two holds
 )
 
-// MoveOptions holds the lock and the callback that MoveTo needs from the owner of the groups.
-type MoveOptions struct {
+// RegroupOptions holds the lock and the callback that Regroup needs from the owner of the groups.
+type RegroupOptions struct {
 	Lists  sync.Locker              // held while the volume passes from one group's list to the other's
 	Report func(copied, left int64) // reports progress in bytes; never called while writes are blocked
 }
 
-// MoveStats holds the statistics of a move.
-type MoveStats struct {
+// RegroupStats holds the statistics of a move.
+type RegroupStats struct {
 	Copied int64         // bytes
 	Held   time.Duration // longest time for which writes were blocked
 }
 
-// move is the state of one call of MoveTo.
-type move struct {
-	opt     MoveOptions
+// regrouping is the state of one call of Regroup.
+type regrouping struct {
+	opt     RegroupOptions
 	id      string
 	from    *Volume
 	to      *Group
@@ -44,24 +44,24 @@ type move struct {
 	inDoubt bool // the source log has failed and may record that the volume has left
 }
 
-// MoveTo moves v to another group while hosts continue to use it. The volume keeps its ID and its
+// Regroup moves v to another group while hosts continue to use it. The volume keeps its ID and its
 // Handle. Both groups must be replicating, because the move waits for their commits. The content is
 // written to a hidden copy in the destination as fast as that group commits, and writes are blocked
 // only while the last part is copied.
 //
 // On success the move is durable, calls on v fail, and v's last content remains in the former group
 // as a Hidden. After an error the volume stays where it was, unless a log has failed; in that case
-// RecoverMoves decides. Errors include ErrBusy, ErrExists, ErrArgument and target.ErrNoSpace.
-func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveStats, error) {
-	todo, err := v.group.catalog.beginMove(v, to)
+// RecoverRegroupings decides. Errors include ErrBusy, ErrExists, ErrArgument and target.ErrNoSpace.
+func (v *Volume) Regroup(ctx context.Context, to *Group, opt RegroupOptions) (RegroupStats, error) {
+	todo, err := v.group.catalog.beginRegroup(v, to)
 	if err != nil {
-		return MoveStats{}, err
+		return RegroupStats{}, err
 	}
-	defer v.handle.moving.Store(nil)
+	defer v.handle.regrouping.Store(nil)
 
-	m := &move{opt: opt, id: ident.NewUUID().String(), from: v, to: to, copier: &copier{from: v, todo: todo}}
+	m := &regrouping{opt: opt, id: ident.NewUUID().String(), from: v, to: to, copier: &copier{from: v, todo: todo}}
 	if err := m.prepare(ctx); err != nil {
-		return MoveStats{}, err
+		return RegroupStats{}, err
 	}
 
 	err = m.run(ctx)
@@ -69,15 +69,15 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveSt
 		dropErr := to.catalog.hidden(m.entry).Drop()
 		err = errors.Join(err, dropErr)
 	}
-	return MoveStats{Copied: m.copier.copied, Held: m.held}, err
+	return RegroupStats{Copied: m.copier.copied, Held: m.held}, err
 }
 
-// beginMove starts tracking the writes to v, and prevents v from being resized or deleted.
-func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
+// beginRegroup starts tracking the writes to v, and prevents v from being resized or deleted.
+func (c *catalog) beginRegroup(v *Volume, to *Group) (*dirtyBlocks, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 
-	if err := errors.Join(v.checkWrite(0, 0), v.checkNotMoving()); err != nil {
+	if err := errors.Join(v.checkWrite(0, 0), v.checkNotRegrouping()); err != nil {
 		return nil, err
 	}
 	if _, partial := v.FirstSync(); partial {
@@ -88,20 +88,20 @@ func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	}
 
 	todo := &dirtyBlocks{size: v.Size()}
-	v.handle.moving.Store(todo)
+	v.handle.regrouping.Store(todo)
 	return todo, nil
 }
 
-// checkNotMoving returns ErrBusy if the volume is being moved.
-func (v *Volume) checkNotMoving() error {
-	if v.handle.moving.Load() != nil {
+// checkNotRegrouping returns ErrBusy if the volume is being moved.
+func (v *Volume) checkNotRegrouping() error {
+	if v.handle.regrouping.Load() != nil {
 		return fmt.Errorf("volume %q moves to another group: %w", v.name, ErrBusy)
 	}
 	return nil
 }
 
 // prepare creates the empty hidden copy.
-func (m *move) prepare(ctx context.Context) error {
+func (m *regrouping) prepare(ctx context.Context) error {
 	v := m.from
 	spec := VolumeSpec{
 		ID:        v.id,
@@ -137,7 +137,7 @@ func (m *move) prepare(ctx context.Context) error {
 // volume was in that group. Files are named by the volume's ID, and the provider builds on the
 // content that the previous point has under that ID. A restored group does not know the content of
 // its previous point, so at least one point is always committed.
-func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
+func (m *regrouping) awaitOldCopyRemoved(ctx context.Context) error {
 	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	for pause := again.First; ; pause = again.Next(pause) {
 		if err := m.to.sealer.sealEmpty(ctx); err != nil {
@@ -189,7 +189,7 @@ func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 // run copies in rounds for as long as each round shrinks the remainder. It first copies at the
 // commit rate and then, for a host that writes faster than the link, at the speed of the disk. A
 // host that is faster still is slowed down by repeated holds.
-func (m *move) run(ctx context.Context) error {
+func (m *regrouping) run(ctx context.Context) error {
 	c := m.copier
 	for _, paced := range []bool{true, false} {
 		for before := c.todo.bytes(); ; {
@@ -197,7 +197,7 @@ func (m *move) run(ctx context.Context) error {
 				return err
 			}
 			left := c.todo.bytes()
-			if left <= moveRestBytes || left > before/4*3 {
+			if left <= regroupRestBytes || left > before/4*3 {
 				break
 			}
 			before = left
@@ -209,13 +209,13 @@ func (m *move) run(ctx context.Context) error {
 			return err
 		}
 		m.opt.Report(c.copied, c.todo.bytes())
-		time.Sleep(movePause)
+		time.Sleep(regroupPause)
 	}
 }
 
 // tryFinish blocks the volume's writes and completes the move if the remainder is copied in time. A
 // timer ends the hold, because the copy may stall on the destination's log.
-func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
+func (m *regrouping) tryFinish(ctx context.Context) (done bool, err error) {
 	defer lockCatalogs(m.from.group, m.to)()
 	gate, began := &m.from.handle.gate, time.Now()
 	empty, released := gate.hold(), make(chan struct{})
@@ -225,7 +225,7 @@ func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 		close(released)
 	}
 
-	timer := time.AfterFunc(moveHoldMax, release)
+	timer := time.AfterFunc(regroupHoldMax, release)
 	select {
 	case <-empty:
 		err = m.copier.copyRest(released)
@@ -263,7 +263,7 @@ func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
 
 // switchGroups hides the volume in the source group and makes its identical copy visible in the
 // destination. Each step is durable before the next begins.
-func (m *move) switchGroups() error {
+func (m *regrouping) switchGroups() error {
 	v, from := m.from, m.from.group
 	if _, err := m.to.Volume(v.name); err == nil {
 		return fmt.Errorf("volume %q: %w", v.name, ErrExists)
@@ -297,7 +297,7 @@ func (m *move) switchGroups() error {
 }
 
 // relist points the volume's handle at its entry in the new group.
-func (m *move) relist(entry *checkpoint.Volume) {
+func (m *regrouping) relist(entry *checkpoint.Volume) {
 	m.opt.Lists.Lock()
 	defer m.opt.Lists.Unlock()
 	old, v := m.from, m.to.catalog.newVolume(entry, m.copier.to.base)
@@ -428,11 +428,11 @@ func (c *catalog) rename(entry *checkpoint.Volume, name string) error {
 	return c.change(tableChange{op: tableRename, volume: *entry})
 }
 
-// RecoverMoves resolves the moves that a crash interrupted, among groups that were just opened. If
+// RecoverRegroupings resolves the moves that a crash interrupted, among groups that were just opened. If
 // a volume had already left its source group, the move is completed. Every other move is rolled
 // back, and its volume's name is returned. No data is lost even if a group is missing, because
 // hosts never write to a hidden copy. Copies that were left behind remain until Drop is called.
-func RecoverMoves(groups []*Group) (stayed []string, err error) {
+func RecoverRegroupings(groups []*Group) (stayed []string, err error) {
 	var all []HiddenVolume
 	for _, g := range groups {
 		all = append(all, g.HiddenVolumes()...)

@@ -8,22 +8,22 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MoveDisks reassigns the standby disks of a volume that has moved to another group. The newest
+// ReassignDisks reassigns the standby disks of a volume that has moved to another group. The newest
 // point of that group must contain the complete volume. The command is idempotent.
-type MoveDisks struct {
+type ReassignDisks struct {
 	Volume   ident.VolumeID
 	From, To ident.GroupID
 }
 
-func (*MoveDisks) Kind() Kind { return KindMoveDisks }
+func (*ReassignDisks) Kind() Kind { return KindReassignDisks }
 
-func (m *MoveDisks) code(c *coder) {
+func (m *ReassignDisks) code(c *coder) {
 	c.fixed(m.Volume.UUID[:])
 	c.fixed(m.From.UUID[:])
 	c.fixed(m.To.UUID[:])
 }
 
-func (m *MoveDisks) apply(s *State, _ uint64) Result {
+func (m *ReassignDisks) apply(s *State, _ uint64) Result {
 	for _, id := range []ident.GroupID{m.From, m.To} {
 		g, err := s.Group(id)
 		if err != nil {
