@@ -29,7 +29,7 @@ FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
 IMAGE         ?= build/image
 
 # The version and timestamp of images and packages. A suffix such as +1 marks a rebuild of the same release.
-VERSION       ?= 0.9.0$(VERSION_SUFFIX)
+VERSION       ?= 0.10.0$(VERSION_SUFFIX)
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help

@@ -14,7 +14,7 @@ import (
 const (
 	// Current is the release of this source tree. The first section of CHANGELOG.md and VERSION in the
 	// Makefile name the same one.
-	Current = "0.9.0"
+	Current = "0.10.0"
 	// OldestPeer is the oldest release that works together with this one during an upgrade.
 	OldestPeer = "0.8.0"
 	// FirstKeyed is the first release with keyed leaves. It is also the first that sends a greeting.

@@ -31,6 +31,7 @@ func Releases() []Release {
 		{"0.6.0", "91cb169dae4c5c296a01eeaf85e468995c0ff3e7"},
 		{"0.7.0", "393c8804e26bb3fdc7b9a466cf84f989deeb8cc1"},
 		{"0.8.0", "6b352b6cae0dafd6306e0ae97a859ac7e3cc9c74"},
+		{"0.9.0", "8f587f4636dc4111697ff12568ea20fc439b553d"},
 	}
 }
 
