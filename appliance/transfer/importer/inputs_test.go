@@ -158,6 +158,23 @@ func TestRawDiskNeedsEvidence(t *testing.T) {
 	}
 }
 
+func TestUEFIVariablesAreARawDisk(t *testing.T) {
+	const variables = "/usr/share/OVMF/OVMF_VARS_4M.fd"
+	if _, err := os.Stat(variables); err != nil {
+		testenv.Missing(t, "needs Debian's package ovmf: %v", err)
+	}
+
+	src, err := Open(t.Context(), variables, "", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer src.Close()
+
+	if src.Size() != 528<<10 {
+		t.Errorf("the store has %d bytes, want 528 KiB", src.Size())
+	}
+}
+
 // The writer opens each file only after the import has looked for writers, and sets its time back.
 func TestSourceThatChangesDuringTheCopy(t *testing.T) {
 	s := newSample(t)

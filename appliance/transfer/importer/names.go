@@ -49,7 +49,7 @@ func checkRaw(name string, src Source) error {
 	case start.partitionsEnd() > src.Size():
 		return fmt.Errorf("%w: the partitions in %s end beyond the file, so it is probably only a part of a disk; "+
 			"import the whole disk, or give --format raw to import this file as it is", ErrSource, name)
-	case found.Name() == "" && !start.hasContentID():
+	case found.Name() == "" && !start.hasContentID() && !start.isFirmwareVolume():
 		return fmt.Errorf("%w: %s has no partition table or file system that Weir knows, and is not named like a raw disk; "+
 			"if it is a backup or an image of another product, export the disk from it first, and if it is a raw disk, give --format raw",
 			ErrSource, name)
@@ -90,6 +90,13 @@ func (d diskStart) partitionsEnd() (end int64) {
 
 func (d diskStart) hasContentID() bool {
 	return len(d) >= layout.ContentIDBytes && layout.ContentID(d) != ""
+}
+
+// isFirmwareVolume reports whether this is the content of a flash chip, such as a store of UEFI
+// variables. See EFI_FIRMWARE_VOLUME_HEADER in volume 3 of the UEFI Platform Initialization
+// Specification.
+func (d diskStart) isFirmwareVolume() bool {
+	return len(d) >= 44 && string(d[40:44]) == "_FVH"
 }
 
 // decompressedName returns the name of a compressed file's content.
