@@ -1,7 +1,7 @@
 package api
 
 // VMProtect is the request to protect QEMU virtual machines on the gateway's host. For a VM that is
-// already protected, it replaces the settings.
+// already protected, it changes only the settings that it names.
 type VMProtect struct {
 	Name    string `json:"name,omitempty" doc:"the VM's name in libvirt; with qmp, any name"`
 	All     bool   `json:"all,omitempty" doc:"instead of name: every VM that libvirt knows now or later, unless it is or was protected"`
@@ -17,11 +17,11 @@ type VMProtect struct {
 	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the VM; absent: unchanged, at first 7 days"`
 	Reuse        bool    `json:"reuse,omitempty" doc:"continue an earlier copy of the machine that is in a group of this name"`
 	Adopt        bool    `json:"adopt,omitempty" doc:"continue the machine that the cluster has for this VM; absent settings stay as they were"`
-	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round; absent or false: unchanged"`
+	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round; false ends that; absent: unchanged"`
 	NoFreeze     bool    `json:"no_freeze,omitempty" doc:"end the freezing that an earlier request has asked for"`
 	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; absent: unchanged, at first /var/tmp"`
-	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; -1: as long as the directory has free space; absent: unchanged, at first -1"`
-	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas, or none; absent: unchanged"`
+	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; 0 or -1: as long as the directory has free space; absent: unchanged, at first -1"`
+	Exclude      string  `json:"exclude,omitempty" doc:"with name: the disks that are not copied, such as vdb, separated by commas; empty or none: all are copied; absent: unchanged"`
 	LocalCopy    string  `json:"local_copy,omitempty" enum:"auto,full,none" doc:"whether the gateway keeps a copy of the disks; absent: unchanged, at first auto"`
 	PlainCopy    bool    `json:"plain_copy,omitempty" doc:"accept that disks which libvirt or QEMU encrypts are stored decrypted; absent: unchanged, at first they are refused"`
 

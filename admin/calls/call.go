@@ -42,6 +42,9 @@ type Spec struct {
 
 	forAdmins func(in any) bool // see adminIf
 	keeps     *keeper           // for a call whose body has several settings
+	// removes translates the empty values of a body, if the daemon keeps the other settings itself
+	// and the decoded body cannot tell an empty value from an absent one.
+	removes func(decoded any, body []byte)
 }
 
 // Call is an API call with input In and response Out.

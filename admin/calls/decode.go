@@ -43,8 +43,12 @@ func (s *Spec) Decode(r Request) (any, error) {
 	}
 
 	if s.Body != nil {
-		if err := decodeBody(r.Body, v.FieldByName("Body").Addr().Interface()); err != nil {
+		decoded := v.FieldByName("Body").Addr().Interface()
+		if err := decodeBody(r.Body, decoded); err != nil {
 			return nil, err
+		}
+		if s.removes != nil {
+			s.removes(decoded, r.Body)
 		}
 	}
 

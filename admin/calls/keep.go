@@ -41,15 +41,26 @@ func (s *Spec) Complete(in any, body []byte, read func(*Spec) (any, error)) (any
 	return v.Elem().Interface(), err
 }
 
+// removing returns the function for Spec.removes. The fields of Named are pointers, which are nil
+// for the settings that the body leaves out.
+func removing[Body, Named any](translate func(in *Body, named Named)) func(any, []byte) {
+	return func(decoded any, body []byte) { translate(decoded.(*Body), namedIn[Named](body)) }
+}
+
+// namedIn reads some fields of a body that decodeBody has accepted.
+func namedIn[Named any](body []byte) (named Named) {
+	_ = json.Unmarshal(textfile.Decode(body), &named)
+	return named
+}
+
 // keepRule stores the present retention rule in the rule of a request, unless the request sets
 // keep_last to 0 and has no other count. That asks to keep every point.
 func keepRule(rule *api.Retention, now api.Retention, body []byte) {
-	var named struct {
+	named := namedIn[struct {
 		Retention struct {
 			Last *uint32 `json:"keep_last"`
 		} `json:"retention"`
-	}
-	_ = json.Unmarshal(textfile.Decode(body), &named) // the body has been decoded before
+	}](body)
 
 	if named.Retention.Last != nil && rule.KeepsAll() {
 		now = api.Retention{JournalSeconds: now.JournalSeconds}
