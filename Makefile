@@ -34,7 +34,7 @@ export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
 .PHONY: help build image image-check stripped deb release release-check demo model learned clean
-.PHONY: packages next-clients vet analyze vulnerabilities lint unit system browser test test-extra test-image test-full test-vm bench wire truth soak fuzz
+.PHONY: packages modules next-clients vet analyze vulnerabilities lint unit system browser test test-extra test-image test-full test-vm bench wire truth soak fuzz
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
@@ -77,6 +77,10 @@ demo: build ## replicate a volume, restore an earlier second, and cut over
 packages: ## install the Debian packages that the tests need
 	@tests/install.sh
 
+modules: ## download the Go modules of the product, the tests and the S3 server
+	$(GO) mod download
+	$(GO) -C tests/s3server mod download
+
 # If the download fails, the script and the tests that need these clients say so.
 next-clients: packages
 	-tests/nextclients.sh
@@ -103,12 +107,12 @@ system: ## the quick tier of the system tests: real binaries, real clients and c
 browser: ## one scenario in Chromium; screenshots are left in build/browser
 	$(RUNNER) -extra ./tests/browser
 
-test: packages ## install what is missing, and run go vet and the quick tier of all tests
-	$(MAKE) vet
+# The installation mostly waits for the network and the disk, so the compiler works beside it.
+test: ## install what is missing, and run go vet and the quick tier of all tests
+	$(MAKE) -j2 packages vet
 	$(RUNNER)
 
-test-extra: packages ## run more of CI: the other linters, the race detector, Linux guests, the browser and S3
-	$(MAKE) analyze
+test-extra: packages analyze ## run more of CI: the other linters, the race detector, Linux guests, the browser and S3
 	$(RUNNER) -extra
 
 test-image: packages image ## build the appliance, boot it under UEFI with only a screen, and set it up in the browser; needs root

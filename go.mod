@@ -4,6 +4,9 @@ go 1.27.0
 
 toolchain go1.27.5
 
+// make test installs the npm packages while go vet walks the tree.
+ignore ./tests/browser/node_modules
+
 require (
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/RoaringBitmap/roaring/v2 v2.37.0

@@ -50,6 +50,17 @@ jobs:
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod # its toolchain line
+          cache: false # that cache would be renewed only when go.sum changes
+
+      - name: Restore Go's caches
+        id: go-cache
+        uses: actions/cache/restore@v6
+        with:
+          path: &go-caches |
+            ~/.cache/go-build
+            ~/go/pkg/mod
+          key: go-${{ hashFiles('go.mod') }}-${{ github.sha }}
+          restore-keys: go-${{ hashFiles('go.mod') }}-
 
       - uses: actions/setup-node@v7
         with:
@@ -58,6 +69,14 @@ jobs:
       - name: Run the quick and extra tiers, and boot the appliance
         if: env.FULL_TIER != 'true'
         run: .ci/run
+
+      # The go command drops the entries that it has not used for five days.
+      - name: Save Go's caches
+        if: github.event_name == 'push' && !cancelled()
+        uses: actions/cache/save@v6
+        with:
+          path: *go-caches
+          key: ${{ steps.go-cache.outputs.cache-primary-key }}
 
       - name: Run the full tier
         if: env.FULL_TIER == 'true'
