@@ -17,9 +17,7 @@ import (
 
 // removedFromAPI lists the deliberate breaks since the newest release, by their paths in its
 // document. Each has a step in the changelog.
-var removedFromAPI = []string{
-	" components schemas Alert properties alias ",
-}
+var removedFromAPI []string
 
 // Programs written against the newest release keep working: its routes, parameters, fields and
 // their values all still exist.
