@@ -32,12 +32,13 @@ func Store(t *testing.T, name, dir string, members ...string) {
 	}
 }
 
-// Unpack unpacks an archive into dir.
-func Unpack(t *testing.T, version, name, dir string) {
+// Unpack unpacks the given members of an archive into dir, or all members if none are given.
+func Unpack(t *testing.T, version, name, dir string, members ...string) {
 	t.Helper()
 	testenv.Need(t, "tar", "zstd")
 	must(t, os.MkdirAll(dir, 0o700))
-	_, err := harness.Run(t.Context(), "tar", "--zstd", "-xf", archive(version, name), "-C", dir)
+	args := []string{"tar", "--zstd", "-xf", archive(version, name), "-C", dir}
+	_, err := harness.Run(t.Context(), append(args, members...)...)
 	must(t, err)
 }
 

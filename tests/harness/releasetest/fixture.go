@@ -90,14 +90,14 @@ func (f Fixture[M]) Open(t *testing.T, check func(*testing.T, M)) {
 
 // Isolate runs the calling test again in its own mount and network namespaces, and returns false
 // when that run has ended. In that run, it returns true, dir is an empty directory that no other
-// test sees, and harness.Build returns binary.
-func Isolate(t *testing.T, binary, dir string) bool {
+// test sees, harness.Build returns binary, and the network has the given machines.
+func Isolate(t *testing.T, binary, dir string, machines ...string) bool {
 	t.Helper()
 	testenv.Need(t, "ip")
 	testenv.NeedRoot(t, "create namespaces")
 
 	if harness.InHub() == nil {
-		hubtest.Rerun(t, t.Context(), binary)
+		hubtest.Rerun(t, t.Context(), binary, machines...)
 		return false
 	}
 
