@@ -79,6 +79,7 @@ func TestReleasedPair(t *testing.T) {
 			}
 
 			r.erase()
+			r.configure("") // the volume must stay open without the setting volume_hosts
 			releasetest.Unpack(t, release.Version, "pair", r.dir)
 			releasetest.Renew(t, r.dir, "certs/ca", "certs/p1", "a/data/certs", "b/data/certs")
 			r.provider = start(t, r.ctx, r.provider.Spec)
@@ -99,7 +100,6 @@ func replaceProgram(spec harness.Spec, from, to string) {
 
 // erase stops the daemons of a new rig, and deletes their data.
 func (r *pairRig) erase() {
-	r.configure("") // the upgrade must keep the volume open by itself
 	r.a.stop()
 	r.must(errors.Join(r.provider.Stop(), os.RemoveAll(r.provider.Data), os.RemoveAll(r.a.spec.Data)))
 }
