@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -41,6 +42,7 @@ type scenario struct {
 	sent      ident.Point          // MarkSent has returned for it, Committed has not
 	sentAt    int                  // minimum number of writes in sent
 	local     bool                 // most of the time without replication: epochs are destaged as they are sealed
+	stable    bool                 // the volumes have the default write mode in place of cached writes
 	outage    *shortage            // unless nil, runOutage replaces the usual sequence
 	points    map[ident.Seq]int    // number of writes at the end of each sealed epoch
 	step      string
@@ -60,14 +62,17 @@ func scenarioOptions(m *vfstest.Mem) Options {
 		foreground:   true,
 		pieceMin:     firstsync.UnitBytesMin,
 		pieceMax:     firstsync.UnitBytesMin,
-		Cached:       func(ident.VolumeID) bool { return true },
-	} // loses more; TestHostGoesOn covers uncached writes
+		Cached:       func(ident.VolumeID) bool { return true }, // a power loss then loses more
+	}
 }
 
 func (s *scenario) options(m *vfstest.Mem) Options {
 	opt := scenarioOptions(m)
 	if s.pool != nil {
 		opt = crowdedOptions(m, s.pool)
+	}
+	if s.stable {
+		opt.Cached = nil
 	}
 	if s.mirror != nil && m == s.fs {
 		opt.FS = s.mirror
@@ -608,37 +613,33 @@ func nextOf(t *testing.T, k, n int) int {
 }
 
 // Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that
-// includes all flushed ones (G1, G2).
+// includes all flushed ones, and in the default write mode all acknowledged ones (G1, G2).
 //
 //weir:race-soak-only
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 
-	k := 0
-	for k = firstOf(t, 5); ; k = nextOf(t, k, 5) {
-		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
+	// The kinds of runs differ in their number of operations. Each run draws one of those that
+	// have not reached their end yet.
+	kinds := []scenario{{}, {local: true}, {stable: true}, {local: true, stable: true}}
+	for k := firstOf(t, 5); len(kinds) > 0; k = nextOf(t, k, 5) {
+		i := testenv.Rand(t).IntN(len(kinds))
+		s := &scenario{t: t, local: kinds[i].local, stable: kinds[i].stable}
 		fired, err := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
 			if err != nil {
 				t.Fatalf("without a fault: %s: %v", s.step, err)
 			}
-			break
+			kinds = slices.Delete(kinds, i, i+1)
+			continue
 		}
 
-		what := fmt.Sprintf("seed %d, power lost at operation %d, %s, local %v", seed, k, s.step, s.local)
+		what := fmt.Sprintf("seed %d, power lost at operation %d, %s, local %v, stable %v",
+			seed, k, s.step, s.local, s.stable)
 		m := s.crashInRecovery(s.fs.AfterPowerLoss(), what)
 		s.verify(m, s.h.flushed, what)
 		s.verify(m.AfterPowerLoss(), s.h.flushed, what+", and again")
-	}
-
-	t.Logf("%d operations", k)
-	for range 20 { // runs without replication end earlier, so test the last operations of the others separately
-		k -= strideOf(5)
-		s := &scenario{t: t}
-		if fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost); fired {
-			s.verify(s.fs.AfterPowerLoss(), s.h.flushed, fmt.Sprintf("seed %d, power lost at operation %d, %s", seed, k, s.step))
-		}
 	}
 }
 

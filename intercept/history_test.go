@@ -44,14 +44,15 @@ type history struct {
 	flushed int // writes that survive a power loss
 }
 
-// submit records w and calls do to submit it. The write counts as acknowledged if do succeeds.
-func (h *history) submit(w write, fua bool, do func() error) error {
+// submit records w and calls do to submit it. The write counts as acknowledged if do succeeds, and
+// then also as flushed if it is durable.
+func (h *history) submit(w write, durable bool, do func() error) error {
 	h.writes = append(h.writes, w)
 	if err := do(); err != nil {
 		return err
 	}
 	h.acked = len(h.writes)
-	if fua {
+	if durable {
 		h.flushed = h.acked
 	}
 	return nil
@@ -148,7 +149,9 @@ func (h *history) explain(t *testing.T, got contents, least int, what string) {
 
 // put writes to a volume and records it.
 func (h *history) put(v *Volume, off int64, data []byte, fua bool) error {
-	return h.submit(write{v.Name(), off, int64(len(data)), data}, fua, func() error { return v.WriteAt(data, off, fua) })
+	return h.submit(write{v.Name(), off, int64(len(data)), data}, fua || !v.Cached(), func() error {
+		return v.WriteAt(data, off, fua)
+	})
 }
 
 // batch writes several pieces together and records them.
@@ -167,11 +170,14 @@ func (h *history) batch(v *Volume, offs []int64, data [][]byte) error {
 	}
 
 	h.acked = len(h.writes)
+	if !v.Cached() {
+		h.flushed = h.acked
+	}
 	return nil
 }
 
 func (h *history) zero(v *Volume, off, n int64, trim bool) error {
-	return h.submit(write{v.Name(), off, n, nil}, false, func() error {
+	return h.submit(write{v.Name(), off, n, nil}, !v.Cached(), func() error {
 		if trim {
 			return v.Trim(off, n, false)
 		}
