@@ -21,6 +21,12 @@ import (
 // startBucketCluster is startRealCluster with a bucket to which content is uploaded almost at once.
 func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change func(*Bucket)) *testCluster {
 	t.Helper()
+	return newBucketCluster(t, client, change).startNodes(nodes)
+}
+
+// newBucketCluster is startBucketCluster without nodes.
+func newBucketCluster(t testing.TB, client bucket.Client, change func(*Bucket)) *testCluster {
+	t.Helper()
 	c := newTestCluster(t)
 	c.real = true
 	c.bucket = func(string) Bucket {
@@ -30,7 +36,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 		}
 		return b
 	}
-	return c.startNodes(nodes)
+	return c
 }
 
 // inBucket waits until no node has local store packs.

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/internal/fault"
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
@@ -54,6 +55,7 @@ type testCluster struct {
 	real  bool         // nodes really ingest points
 
 	// These apply to nodes started later:
+	leafKey        leaf.Key
 	orphanAge      time.Duration
 	voterGoneAfter time.Duration
 	encryption     func(name string) Encryption
@@ -76,6 +78,10 @@ func newTestCluster(t testing.TB) *testCluster {
 		addrs: map[string]string{},
 		fakes: map[string]*fakeDisk{},
 	}
+	if err := c.leafKey.UnmarshalText([]byte(testenv.LeafKey(t.Name()))); err != nil {
+		t.Fatal(err)
+	}
+
 	t.Cleanup(c.close)
 	return c
 }
@@ -120,6 +126,7 @@ func (c *testCluster) options(name string) Options {
 		DataDir:        filepath.Join(c.dir, name),
 		TLS:            c.ca.Issue(rights.Node, name),
 		Logger:         testLogger(c.t),
+		LeafKey:        c.leafKey,
 		orphanAge:      c.orphanAge,
 		voterGoneAfter: c.voterGoneAfter,
 		copies:         c.openFakeCopies,

@@ -108,6 +108,7 @@ func (n *Node) open() error {
 		Join:                 o.Join,
 		ReplicationFactor:    o.ReplicationFactor,
 		MinimumDays:          o.MinimumDays,
+		LeafKey:              o.LeafKey,
 		KeepLast:             o.KeepLast,
 		KeepLastSet:          o.keepLastSet,
 		VoterGoneAfter:       o.voterGoneAfter,

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/internal/convert"
 	"github.com/weirstor/weir/raftstore/internal/fault"
@@ -68,6 +69,10 @@ type Options struct {
 	MinimumDays       uint32 // minimum retention of a cluster created here; 0: none
 	PackBytesMax      int64  // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64  // free space at which new packs are refused (see package reserve); 0: no reserve at all
+
+	// LeafKey is for tests, which must be repeatable. Unless it is zero, this node proposes it in
+	// place of a random key if the cluster has none yet.
+	LeafKey leaf.Key
 
 	Revocations []byte // Node.Revocations from a restored backup; these certificates are refused from the start
 

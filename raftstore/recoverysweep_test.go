@@ -104,7 +104,7 @@ func (s *sharedStore) mayBeLost(w writtenSnapshot, off int64) bool {
 
 // newSharedStore returns the store with its node stopped.
 func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
-	s := &sharedStore{t: t, c: newTestCluster(t)}
+	s := &sharedStore{t: t, c: newTestCluster(t).withConstantLeafKey()}
 	s.c.real = true
 	if withBucket {
 		s.useBucket(0)
@@ -114,7 +114,6 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	opt.coldAfter = 50 * time.Millisecond
 	n := s.c.openWith("n1", opt)
 	s.must(n.WaitReady(t.Context()))
-	useConstantLeafKey(t, n)
 
 	if withBucket {
 		testenv.Until(t, "references are enabled", n.bucket.AllowsReferences)

@@ -14,23 +14,11 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// useConstantLeafKey sets the leaf key of a new cluster of one node. A node finds duplicates through
-// one leaf in eight, so under some random keys it finds none among the few blocks that a test writes.
-func useConstantLeafKey(t *testing.T, n *Node) {
-	t.Helper()
-	key, err := leaf.KeyOf(noise(0, leaf.KeyBytes))
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	// SetLeafKey raises the cluster's feature level, so it must follow the leader's own upgrade.
-	testenv.Until(t, "the cluster is upgraded", func() bool { return consensus.View(n.raft, (*meta.State).Level) >= meta.LevelJournal })
-	if _, err := n.raft.Propose(&meta.SetLeafKey{Key: key}); err != nil {
-		t.Fatal(err)
-	}
-	if got := consensus.View(n.raft, (*meta.State).LeafKey); got != key {
-		t.Fatalf("the cluster already has the key %v", got)
-	}
+// withConstantLeafKey gives a cluster without nodes the same leaf key for every seed. A node finds
+// duplicates through one leaf in eight, so under some keys it finds none among a test's few blocks.
+func (c *testCluster) withConstantLeafKey() *testCluster {
+	c.leafKey, _ = leaf.KeyOf(noise(0, leaf.KeyBytes)) // it has the right size
+	return c
 }
 
 // One gateway writes some content once, and another group writes it twice. The setting lending
@@ -48,7 +36,7 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 		"another gateway":  {DedupGateway, "other", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newTestCluster(t)
+			c := newTestCluster(t).withConstantLeafKey()
 			c.real = true
 			opt := c.options("n1")
 			opt.Lending, opt.coldAfter = d.scope, 50*time.Millisecond
@@ -57,7 +45,6 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 			if err := n.WaitReady(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			useConstantLeafKey(t, n)
 
 			const size = 256 << 10
 			a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway(d.second, 1<<20, nil)
@@ -79,8 +66,7 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 //
 //weir:race-soak-only
 func TestRecoverSharedBlocks(t *testing.T) {
-	c := startBucketCluster(t, 1, buckettest.New(), nil)
-	useConstantLeafKey(t, c.nodes["n1"])
+	c := newBucketCluster(t, buckettest.New(), nil).withConstantLeafKey().startNodes(1)
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
 
 	const size = 256 << 10
@@ -121,8 +107,7 @@ func TestRecoverSharedBlocks(t *testing.T) {
 //weir:race-soak-only
 func TestGroupsShareObjects(t *testing.T) {
 	mem := buckettest.New()
-	c := startBucketCluster(t, 1, mem, nil)
-	useConstantLeafKey(t, c.nodes["n1"])
+	c := newBucketCluster(t, mem, nil).withConstantLeafKey().startNodes(1)
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
 
 	content := noise(1, 256<<10)

@@ -42,6 +42,7 @@ func scriptParams() testscript.Params {
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("XDG_CACHE_HOME", e.WorkDir+"/cache")
 			e.Setenv("HOME", e.WorkDir)
+			e.Setenv(testenv.LeafKeyVariable, testenv.LeafKey(filepath.Base(e.WorkDir)))
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -113,7 +112,7 @@ func (l *Levels) createLeafKey() error {
 	if err := l.upgrade(automaticLevel); err != nil { // it may also set the default rule
 		return err
 	}
-	if _, err := l.raft.Propose(&meta.SetLeafKey{Key: leaf.NewKey()}); err != nil {
+	if _, err := l.raft.Propose(&meta.SetLeafKey{Key: l.newLeafKey}); err != nil {
 		return err
 	}
 

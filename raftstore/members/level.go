@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/codec"
@@ -46,6 +47,7 @@ type Levels struct {
 	raft        *consensus.Server
 	reports     *Reports
 	keepLastSet bool
+	newLeafKey  leaf.Key // proposed if the cluster has no key
 }
 
 // RequireLevel returns rpc.ErrTooOld if a member has reported a level below want.

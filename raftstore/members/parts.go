@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -23,6 +25,7 @@ type Options struct {
 	Join              []string
 	ReplicationFactor int
 	MinimumDays       uint32
+	LeafKey           leaf.Key
 	KeepLast          int
 	KeepLastSet       bool // KeepLast was set explicitly
 	VoterGoneAfter    time.Duration
@@ -68,7 +71,7 @@ func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.P
 		log:       log,
 	}
 
-	p.Levels = &Levels{raft: s, reports: p.Reports, keepLastSet: opt.KeepLastSet}
+	p.Levels = &Levels{raft: s, reports: p.Reports, keepLastSet: opt.KeepLastSet, newLeafKey: cmp.Or(opt.LeafKey, leaf.NewKey())}
 	p.Admission = &Admission{
 		raft:        s,
 		audit:       opt.Audit,

@@ -36,6 +36,12 @@ func setUp() error {
 	if err := os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin"); err != nil {
 		return err
 	}
+
+	// A test may depend on the seed through a leaf key alone, and then never logs it.
+	if os.Getenv(SeedVariable) == "" && !hasFlag(os.Args, "-test.list") {
+		fmt.Printf("%s=%d\n", SeedVariable, seeds.fallback)
+	}
+
 	if hasFlag(os.Args, "-test.run") || hasFlag(os.Args, "-test.list") || hasFlag(os.Args, "-test.fuzz") {
 		return nil
 	}

@@ -47,6 +47,11 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		return err
 	}
 
+	leafKey, err := leafKeyForTests(s.proc.Log)
+	if err != nil {
+		return err
+	}
+
 	address, err := s.address(ctx)
 	if err != nil {
 		return err
@@ -74,6 +79,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		ReplicationFactor: s.proc.Config.Replicas,
 		KeepLast:          s.proc.Config.KeepLast,
 		MinimumDays:       cmp.Or(s.MinimumDays, uint32(s.proc.Config.MinimumDays)),
+		LeafKey:           leafKey,
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
 		Queries:           s.Queries,
