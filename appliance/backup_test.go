@@ -56,6 +56,7 @@ func TestBackupHasTheClusterSettings(t *testing.T) {
 	ok(nil, errors.Join(err, json.Compact(&want, fixture), os.Mkdir(filepath.Join(lost, daemon.AdminDir), 0o700),
 		os.WriteFile(filepath.Join(lost, backup.ClusterFile), fixture, 0o600), backup.Save(&archive, lost, "", time.Now())))
 	c, _ := siteConfigs(t)
+	c.DiskPlaces = nil // the backup's standby directory is not a temporary one
 	ok(backup.Load(&archive, c.Data))
 	defer stop(t, start(t, api.RoleProvider, c))
 

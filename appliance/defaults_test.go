@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"bytes"
+	"encoding/hex"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,7 +16,6 @@ import (
 // and db have a point.
 func startWithDefaults(t *testing.T) (node, gateway *System) {
 	nodeConfig, c := siteConfigs(t)
-	nodeConfig.MinimumDays = config.Default().MinimumDays
 	nodeConfig.DiskPlaces = config.Default().DiskPlaces
 	node = start(t, api.RoleProvider, nodeConfig)
 	t.Cleanup(func() { stop(t, node) })
@@ -37,6 +37,27 @@ func TestNewNodeHasMinimumRetention(t *testing.T) {
 	node, _ := startWithDefaults(t)
 	if m, err := node.API().Locks.MinimumRetention(t.Context()); err != nil || m.Days != 7 {
 		t.Errorf("the minimum retention is %d days, %v; want 7", m.Days, err)
+	}
+}
+
+// A cluster takes the leaf key of its test, and otherwise a random one.
+func TestLeafKeyOfANewCluster(t *testing.T) {
+	keyWith := func(value string) string {
+		c := testConfig(t)
+		c.Volumes = []config.Volume{{Name: "web", Size: 1 << 20}}
+		t.Setenv(testenv.LeafKeyVariable, value)
+		s := start(t, api.RoleAll, c)
+		defer stop(t, s)
+
+		testenv.Until(t, "the gateway has the key", func() bool { return !s.main().Path.LeafKey().IsZero() })
+		return hex.EncodeToString(s.main().Path.LeafKey().Bytes())
+	}
+
+	if want := testenv.LeafKey(t.Name()); keyWith(want) != want {
+		t.Error("the cluster has not taken the key of the test")
+	}
+	if first, second := keyWith(""), keyWith(""); first == second {
+		t.Error("two clusters have the same key")
 	}
 }
 
@@ -106,6 +127,7 @@ func TestExistingDiskStaysAllowed(t *testing.T) {
 	ctx, ok := t.Context(), ending(t, nil)
 	nodeConfig, c := siteConfigs(t)
 	nodeConfig.Listen = testenv.Address(t)
+	nodeConfig.MinimumDays, nodeConfig.DiskPlaces = 0, []string{"anywhere"}
 	node := start(t, api.RoleProvider, nodeConfig)
 
 	c.Providers = []string{nodeConfig.Listen}

@@ -23,21 +23,22 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
-// testConfig has free ports and no pointer file in the user's cache.
+// testConfig has the default settings, with free ports and temporary directories. Only its write
+// log is smaller and its epochs are shorter, so that many tests can run in little space and time.
 func testConfig(t testing.TB) config.Config {
 	t.Helper()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv(testenv.LeafKeyVariable, testenv.LeafKey(t.Name()))
+
 	c := config.Default()
 	c.Data = t.TempDir()
+	c.DiskPlaces = []string{filepath.Dir(c.Data), os.TempDir()}
 	c.Admin, c.NBD, c.ISCSI, c.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	c.LogBudget = 256 << 20
 	c.Epoch = config.Duration(100 * time.Millisecond)
-
-	// Most tests delete history, and put disks into temporary directories.
-	c.MinimumDays = 0
-	c.DiskPlaces = []string{"anywhere"}
 	return c
 }
 

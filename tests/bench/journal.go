@@ -142,10 +142,13 @@ func withJournalRun(ctx context.Context, o options, points int, use func(databas
 	})
 }
 
-// keepPoints sets a retention rule with the given number of points, and a journal of a day.
+// keepPoints sets a retention rule with the given number of points, and a journal of a day. Only
+// the node accepts a rule that is shorter than the minimum retention.
 func (s databaseSites) keepPoints(ctx context.Context, points int) error {
-	return s.weir(ctx, "snapshot", "retention", "v", "--keep-last", fmt.Sprint(points), "--keep-journal", "24h",
-		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
+	_, err := harness.Run(ctx, s.node.Binary, "snapshot", "retention", "v", "--keep-last", fmt.Sprint(points),
+		"--keep-journal", "24h", "--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes",
+		"--data", s.node.Data)
+	return err
 }
 
 func journalSize(ctx context.Context, o options) (rows [][]string, err error) {

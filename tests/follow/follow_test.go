@@ -20,7 +20,6 @@ import (
 //weir:extra
 func TestProtectionFollowsMigration(t *testing.T) {
 	s := newSite(t)
-	s.weir(s.node, "cluster", "retention", "7")
 	s.weir(s.a.gateway, "snapshot", "schedule", "set", "nightly", "--group", "web", "--at", "02:00", "--expire", "14d")
 	s.migrate(s.a, s.b, true)
 	s.refused(s.b.gateway, "that this gateway may adopt", s.protect(s.b, "web", "--adopt")...)

@@ -56,7 +56,7 @@ func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 	s.refused(s.a.gateway, "on a provider node", "cluster", "defaults", "--keep-last", "1")
 	s.refused(s.node, "has no directory", "cluster", "defaults", "--standby", s.path("missing"))
 	s.weir(s.node, "cluster", "defaults", "--keep-daily", "1", "--dry-run")
-	s.prints("every point", s.weir(s.node, "snapshot", "retention", "web"))
+	s.prints("9 daily", s.weir(s.node, "snapshot", "retention", "web"))
 	s.weir(s.node, "cluster", "defaults", "--keep-daily", "7", "--keep-weekly", "4", "--yes", "--standby", s.path("standby"))
 	s.defineOther(s.b, "web")
 	s.weir(s.b.gateway, s.protect(s.b, "--all")...)
@@ -127,7 +127,6 @@ func TestRenamedVMs(t *testing.T) {
 //weir:extra
 func TestRetireAndCancel(t *testing.T) {
 	s := newSite(t)
-	s.weir(s.node, "cluster", "retention", "7")
 	s.weir(s.node, "cluster", "defaults", "--standby", s.path("standby"))
 	s.awaitHealthy()
 	s.refused(s.a.gateway, "on a provider node", "machine", "retire", "web", "--yes")

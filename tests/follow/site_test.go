@@ -55,7 +55,7 @@ func newSite(t *testing.T) *site {
 	address := testenv.Address(t)
 	s.clones = testenv.Address(t)
 	s.run(binary, "cluster", "init", "--out", s.path("certs"), "--nodes", "p1", "--gateways", "a,b")
-	s.node = s.start(s.spec("p1", "provider", "--listen", address, "--serve-nbd", s.clones, "--bootstrap", "--replicas", "1", "--keep-last", "-1"))
+	s.node = s.start(s.spec("p1", "provider", "--listen", address, "--serve-nbd", s.clones, "--bootstrap", "--replicas", "1"))
 	s.a, s.b = &host{name: "a"}, &host{name: "b"}
 
 	for _, h := range []*host{s.a, s.b} {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const (
@@ -34,37 +35,27 @@ type Spec struct {
 	Env    []string // added to the environment of this process
 
 	MayFail bool // the process counts as ready even if its health state is "failed"
-
-	// SafeDefaults leaves a new node with its minimum retention and its limits on the places of
-	// disks. Without it, the test may delete history and put disks anywhere.
-	SafeDefaults bool
 }
 
-// lenientFlags returns the flags that turn off the defaults which SafeDefaults keeps, unless the
-// test has settings of its own for them. Earlier releases have neither the defaults nor the flags.
-func (s Spec) lenientFlags() (flags []string) {
-	command := append([]string{s.Binary}, s.Args...) // weir may be an argument of a wrapper
-	role := slices.IndexFunc(command, func(word string) bool { return word == "provider" || word == "up" })
-	if s.SafeDefaults || role < 1 || strings.Contains(command[role-1], "/build/releases/") {
+// diskPlaceFlags returns the flags that let a provider node keep standby disks in the temporary
+// directories, unless the test has chosen the places. All tests would share the default directory.
+// The harness changes no other setting.
+func (s Spec) diskPlaceFlags() []string {
+	if !slices.Contains(s.Args, "provider") { // weir may be an argument of a wrapper
 		return nil
 	}
 
-	settings := strings.Join(command, " ")
-	if i := slices.Index(command, "--config"); i >= 0 {
-		file, _ := os.ReadFile(command[i+1]) // the daemon reports an error
+	settings := strings.Join(s.Args, " ")
+	if i := slices.Index(s.Args, "--config"); i >= 0 {
+		file, _ := os.ReadFile(s.Args[i+1]) // the daemon reports an error
 		settings += string(file)
 	}
-
-	if command[role] == "up" && !strings.Contains(settings, "listen") { // it has neither default
+	if strings.Contains(settings, "disk-places") || strings.Contains(settings, "disk_places") {
 		return nil
 	}
-	if !strings.Contains(settings, "minimum-days") && !strings.Contains(settings, "minimum_days") {
-		flags = append(flags, "--minimum-days", "0")
-	}
-	if !strings.Contains(settings, "disk-places") && !strings.Contains(settings, "disk_places") {
-		flags = append(flags, "--disk-places", "anywhere")
-	}
-	return flags
+
+	// The node creates files in the first place, which therefore belongs to this test alone.
+	return []string{"--disk-places", filepath.Dir(s.Data), "--disk-places", os.TempDir()}
 }
 
 // Daemon is a running weir process.
@@ -106,9 +97,10 @@ func (s Spec) Launch() (*Daemon, error) {
 	}
 	defer func() { _ = log.Close() }()
 
+	leafKey := testenv.LeafKeyVariable + "=" + testenv.LeafKey(filepath.Base(s.Data))
 	d := &Daemon{Spec: s, exited: make(chan struct{})}
-	d.cmd = exec.Command(s.Binary, slices.Concat(s.Args, s.lenientFlags(), []string{"--data", s.Data})...)
-	d.cmd.Env = append(os.Environ(), s.Env...)
+	d.cmd = exec.Command(s.Binary, slices.Concat(s.Args, s.diskPlaceFlags(), []string{"--data", s.Data})...)
+	d.cmd.Env = slices.Concat(os.Environ(), []string{leafKey}, s.Env)
 	d.cmd.Stdout, d.cmd.Stderr = log, log
 
 	if err := d.cmd.Start(); err != nil {

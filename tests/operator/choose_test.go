@@ -211,7 +211,8 @@ func (c *chooser) groupCommands(s *state, at target) []alternative {
 		{2, createMoment(gw, pick(c, snapshotNames), groupNames[:2])},
 		{5, deleteSnapshot(gw, group, c.snapshotOf(s, at))},
 		{2, renameSnapshot(gw, group, c.snapshotOf(s, at), pick(c, snapshotNames))},
-		{1, setRetention(gw, group, uint32(1+c.rng.IntN(3)))},
+		{1, setRetention(gw, group, uint32(1+c.rng.IntN(3)))}, // the minimum retention refuses a shorter rule
+		{1, setRetention(node, full, uint32(1+c.rng.IntN(3)))},
 		{2, serveClone(full, c.snapshotOf(s, at), "drill")},
 		{when(len(s.clones) > 0, 8, 1), deleteClone()},
 		{when(at.ID == "", 30, 2), createGroup(gw, pick(c, []string{group, pick(c, groupNames)}))},

@@ -31,7 +31,7 @@ type state struct {
 	status    map[string]api.Status // by daemon
 	volumes   map[string]*volume    // by key; content is filled by the model
 	snapshots map[snapshotKey]api.Snapshot
-	locked    map[api.Point]string // the locked points, with their names
+	locked    map[api.Point]string // the points under their group's own lock, with their names
 	schedules map[string]int64     // by GATEWAY/GROUP/NAME: the lifetime of its snapshots, in seconds
 	failovers []api.Failover
 	disks     []api.Disk
@@ -74,7 +74,7 @@ func (w *world) observe(ctx context.Context) (*state, error) {
 		}
 
 		for _, point := range points {
-			if !point.LockedUntil.IsZero() {
+			if !point.LockedUntil.IsZero() && lockDays(g) > 0 {
 				s.locked[pointID(point)] = point.Name
 			}
 			if point.Name != "" {

@@ -106,6 +106,7 @@ func startSiteOf(t *testing.T, binary string) *site {
 	_, err = harness.Run(t.Context(), binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw,gw2")
 	s.must(err)
 	s.address = proxy.Addr()
+	// The tests examine earlier points, so no rule may delete one.
 	s.node = s.start(s.spec("p1", "provider", "--listen", node, "--advertise", s.address, "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--serve-nbd", "127.0.0.1:0"))
 	s.gateway = s.startGateway("gw")
 	return s

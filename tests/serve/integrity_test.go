@@ -38,6 +38,11 @@ func (s *sites) detachStandby() {
 	s.weir(s.gw1, "disk detach", disks[0].ID)
 }
 
+// newSitesForDevices is newSites with a node that also allows block devices as standby disks.
+func newSitesForDevices(t *testing.T) *sites {
+	return newSites(t, "--disk-places", os.TempDir(), "--disk-places", "/dev")
+}
+
 // moveStandbyToDevice replaces the standby file of ds by a loop device on the file device, and
 // returns its path.
 func (s *sites) moveStandbyToDevice() string {
@@ -168,7 +173,7 @@ func TestDamagedStandbyDiskStaysAtItsSite(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSites(t)
+			s := newSitesForDevices(t)
 			s.joinSite()
 			serve(s)
 
@@ -209,7 +214,7 @@ func TestWrittenDeviceIsServedAsItIs(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSites(t)
+			s := newSitesForDevices(t)
 			s.joinSite()
 			device := s.moveStandbyToDevice()
 			s.loseHome()
@@ -224,7 +229,7 @@ func TestWrittenDeviceIsServedAsItIs(t *testing.T) {
 
 //weir:full-only
 func TestPlannedMoveKeepsTheHashesOfADevice(t *testing.T) {
-	s := newSites(t)
+	s := newSitesForDevices(t)
 	s.joinSite()
 	s.moveStandbyToDevice()
 	s.weir(s.p1, "recovery new site --set")

@@ -103,6 +103,7 @@ func newSite(t *testing.T, l *lab, flags ...string) *site {
 	s.provider = testenv.Address(t)
 	s.portals = map[string]portal{}
 	config := s.file("yaml", fmt.Appendf(nil, "hypervisors: {kvm1: {libvirt: %q}}\ndisk_places: [%q]\nalerts: {rules: {two_copies: {for: 1s}}}\n", s.standby.URI, s.named("disks")))
+	// The tests examine earlier points, so no rule may delete one.
 	s.launch(node, "provider", "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--listen", s.provider, "--serve-nbd", testenv.Address(t), "--config", config)
 
 	for _, h := range s.hosts() {
@@ -113,7 +114,6 @@ func newSite(t *testing.T, l *lab, flags ...string) *site {
 
 	s.weir(node, "cluster", "site", "home", "gw1", "gw2")
 	s.weir(node, "cluster", "site", "standby", "dr", "--node", node)
-	s.weir(node, "cluster", "retention", "7")
 	return s
 }
 

@@ -28,8 +28,9 @@ type cluster struct {
 	dir     string
 	net     *harness.Network // simulated machines for the nodes; nil runs all on this one
 
-	proxies map[string]*harness.Proxy // the proxy in front of each node; nil for direct connections
-	clocks  bool                      // each process's clock can be offset through clockFile
+	nodeFlags []string                  // settings of every node that differ from the defaults
+	proxies   map[string]*harness.Proxy // the proxy in front of each node; nil for direct connections
+	clocks    bool                      // each process's clock can be offset through clockFile
 }
 
 var nodeNames = []string{"p1", "p2", "p3"}
@@ -69,7 +70,7 @@ func (c *cluster) start(t *testing.T, ctx context.Context) {
 			args = append(args, "--join", addrs[0])
 		}
 
-		c.nodes[name] = start(t, ctx, c.nodeSpec(name, args))
+		c.nodes[name] = start(t, ctx, c.nodeSpec(name, append(args, c.nodeFlags...)))
 		addrs = append(addrs, addr)
 	}
 

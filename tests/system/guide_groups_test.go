@@ -62,7 +62,8 @@ func TestGuideGroups(t *testing.T) {
 	declined(t, ctx, first, 5, "group", "purge", "shop", "--yes")
 	declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop", "--yes")
 	weir(t, ctx, first, "group", "delete", "shop")
-	declined(t, ctx, first, 5, "group", "purge", "shop")
+	declined(t, ctx, first, 5, "group", "purge", "shop", "--yes") // because of the minimum retention
+	declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop")
 	page.Run("group purge")
 	declined(t, ctx, s.provider, 4, "group", "purge", "gw1/shop")
 }

@@ -23,8 +23,9 @@ type lockSite struct {
 	ctx context.Context
 }
 
-func startLockSite(t *testing.T) lockSite {
-	s := lockSite{&cluster{dir: t.TempDir(), names: []string{"p1"}, clocks: true}, t, testContext(t, 4*time.Minute)}
+func startLockSite(t *testing.T, nodeFlags ...string) lockSite {
+	c := &cluster{dir: t.TempDir(), names: []string{"p1"}, nodeFlags: nodeFlags, clocks: true}
+	s := lockSite{c, t, testContext(t, 4*time.Minute)}
 	s.setClocks(0)
 	s.start(t, s.ctx)
 	s.weir("volume", "create", "web", "32M")
@@ -73,7 +74,7 @@ func (s lockSite) thinnedTo(most int) {
 //
 //weir:extra
 func TestGuideLocks(t *testing.T) {
-	s := startLockSite(t)
+	s := startLockSite(t, "--minimum-days", "0") // the group's lock alone must keep the points
 	good, node := s.write(1), s.nodes["p1"]
 	r := guide.Follow(t, s.ctx, weirBinary, "locks.md", "Set a lock", "After a break-in")
 	r.On("gw", s.gateway.Data)
@@ -163,9 +164,9 @@ func TestGuideRetention(t *testing.T) {
 		write(9*time.Hour, h*time.Hour)
 	}
 
-	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5",
+	weir(t, s.ctx, s.nodes["p1"], "snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5",
 		"--keep-minutely", "0", "--keep-daily", "0", "--keep-journal", "0", "--yes")
-	s.thinnedTo(5)
+	s.thinnedTo(5 + 1) // the minimum retention has locked the first point
 
 	for _, want := range hourly {
 		if !slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return p.Number == want.Number }) {

@@ -19,7 +19,7 @@ import (
 //
 //weir:extra
 func TestGuideMinimumRetention(t *testing.T) {
-	s := startLockSite(t)
+	s := startLockSite(t, "--minimum-days", "0") // like an older cluster, where the page turns it on
 	node := s.nodes["p1"]
 	r := guide.Follow(t, s.ctx, weirBinary, "locks.md", "Set the minimum retention")
 	r.On("gw", s.gateway.Data)

@@ -44,7 +44,7 @@ func TestJournalOfAMachine(t *testing.T) {
 	web := s.addVM("web", "qcow2", 8<<20, textBlocks("web"))
 	s.awaitProtected(s.home, "web")
 	s.setPlan("[[{group: gw1/web}]]")
-	s.weir(s.home.Daemon, "snapshot", "retention", "web-vda", "--keep-last", "1", "--keep-journal", "1h",
+	awaitSuccess(t, s.node, "snapshot", "retention", "web-vda", "--keep-last", "1", "--keep-journal", "1h",
 		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 
 	var rounds []journalRound
@@ -84,7 +84,7 @@ func TestJournalOfAMachine(t *testing.T) {
 func TestScrubReportsTheJournal(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
-	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
+	m := newJournalModel(t, ctx, d, d, make([]byte, 1<<20))
 	weir(t, ctx, d, "snapshot", "create", "v@earlier")
 	m.writeSeconds(d, 4)
 	awaitRetention(t, ctx, d, "v")

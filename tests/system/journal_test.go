@@ -38,7 +38,9 @@ type journalSecond struct {
 
 func (s journalSecond) text() string { return s.time.Format(time.DateTime) }
 
-func newJournalModel(t *testing.T, ctx context.Context, gateway *harness.Daemon, content []byte) *journalModel {
+// newJournalModel leaves most of the history of volume v to the journal. Only a node accepts such a
+// short rule.
+func newJournalModel(t *testing.T, ctx context.Context, gateway, node *harness.Daemon, content []byte) *journalModel {
 	m := &journalModel{
 		t:       t,
 		ctx:     ctx,
@@ -48,7 +50,7 @@ func newJournalModel(t *testing.T, ctx context.Context, gateway *harness.Daemon,
 	}
 	m.note()
 	m.weir(gateway, "wait", "v")
-	m.weir(gateway, "snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h",
+	awaitSuccess(t, node, "snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h",
 		"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	return m
 }
@@ -183,7 +185,7 @@ func TestJournal(t *testing.T) {
 	ctx := testContext(t, 15*time.Minute)
 	c := startCluster(t, ctx)
 	weir(t, ctx, c.gateway, "volume", "create", "v", "1M")
-	m := newJournalModel(t, ctx, c.gateway, make([]byte, 1<<20))
+	m := newJournalModel(t, ctx, c.gateway, c.nodes["p1"], make([]byte, 1<<20))
 	m.writeSeconds(c.gateway, 2)
 
 	restartNode := func(name string) {
@@ -248,7 +250,7 @@ func TestJournal(t *testing.T) {
 //weir:extra
 func TestJournalThroughAFailback(t *testing.T) {
 	s := startServedSites(t)
-	m := newJournalModel(t, s.ctx, s.gateway, s.model["v"])
+	m := newJournalModel(t, s.ctx, s.gateway, s.provider, s.model["v"])
 	m.writeSeconds(s.gateway, 4)
 	s.model["v"] = bytes.Clone(m.content)
 	s.failOver()
@@ -283,7 +285,7 @@ func TestJournalRule(t *testing.T) {
 	weir(t, ctx, d, "cluster", "defaults", "--keep-weekly", "2")
 	wants(t, weir(t, ctx, d, "cluster", "defaults", "--keep-journal", "2d"), "9 daily, 2 weekly, a journal of 2 days")
 
-	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
+	m := newJournalModel(t, ctx, d, d, make([]byte, 1<<20))
 	weir(t, ctx, d, "snapshot", "create", "v@earlier")
 	m.writeSeconds(d, 1)
 
@@ -309,7 +311,7 @@ func TestJournalOutlastsAnExpiredSnapshot(t *testing.T) {
 	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
 	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "0")
 	weir(t, ctx, d, "snapshot", "create", "v@first")
-	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
+	m := newJournalModel(t, ctx, d, d, make([]byte, 1<<20))
 	m.writeSeconds(d, 4)
 	awaitRetention(t, ctx, d, "v")
 

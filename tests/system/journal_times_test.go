@@ -183,7 +183,7 @@ func TestJournalTimes(t *testing.T) {
 	c.start(t, ctx)
 
 	weir(t, ctx, c.gateway, "volume", "create", "v", "1M")
-	m := &timesModel{newJournalModel(t, ctx, c.gateway, make([]byte, 1<<20)), c, map[int]bool{}}
+	m := &timesModel{newJournalModel(t, ctx, c.gateway, c.nodes["p1"], make([]byte, 1<<20)), c, map[int]bool{}}
 	m.step(true)
 
 	events := []func(){

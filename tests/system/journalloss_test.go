@@ -15,7 +15,7 @@ import (
 func TestShortenedJournalIsReported(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
-	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
+	m := newJournalModel(t, ctx, d, d, make([]byte, 1<<20))
 	restart := func() {
 		m.must(d.Stop())
 		d = start(t, ctx, d.Spec)

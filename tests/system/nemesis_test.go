@@ -173,7 +173,10 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 	}
 
 	n.start(t, ctx)
-	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20", // so that points expire while a node catches up
+
+	// Points must expire while a node catches up. Only a node accepts such a short rule.
+	weir(t, ctx, n.gateway, "wait", "a")
+	awaitSuccess(t, n.nodes[names[0]], "snapshot", "retention", "a", "--keep-last", "20",
 		"--keep-journal", "0", "--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
 	disks := n.addDisks(t, ctx)
 

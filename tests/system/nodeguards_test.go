@@ -33,6 +33,7 @@ func restartWith(t *testing.T, ctx context.Context, d *harness.Daemon, flags ...
 func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:4M")
+	s.provider = restartWith(t, ctx, s.provider, "--disk-places", "anywhere") // even that has limits
 	d, listed, other := s.gateway, t.TempDir(), t.TempDir()
 	notes := filepath.Join(other, "notes.txt")
 	if err := os.WriteFile(notes, []byte("somebody's"), 0o600); err != nil {
@@ -68,6 +69,7 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 		t.Errorf("the file has %d bytes now, %v", len(b), err)
 	}
 
+	s.provider.Args = s.provider.Args[:len(s.provider.Args)-2]
 	s.provider, other = restartWith(t, ctx, s.provider, "--disk-places", listed), t.TempDir()
 	weir(t, ctx, d, "snapshot", "create", "v@two")
 	refused("disk_places", api.DiskAdd{Kind: "raw", Place: other + "/v.img"})

@@ -30,7 +30,7 @@ type planSites struct {
 
 const twoSteps = `steps: [{group: gw/m0, check: hook probe, within: %s}, {group: gw/m1, check: hook probe, within: %[1]s}]`
 
-func startPlanSites(t *testing.T) planSites {
+func startPlanSites(t *testing.T, nodeFlags ...string) planSites {
 	t.Helper()
 	ctx := testContext(t, 10*time.Minute)
 	s := planSites{drillSites: &drillSites{ctx: ctx, dir: t.TempDir(), libvirt: virttest.Start(t)}}
@@ -50,7 +50,8 @@ func startPlanSites(t *testing.T) planSites {
 		}
 	}
 
-	s.node = start(t, ctx, spec("p1", "provider", "--config", config, "--listen", p1, "--bootstrap", "--serve-nbd", testenv.Address(t)))
+	first := []string{"provider", "--config", config, "--listen", p1, "--bootstrap", "--serve-nbd", testenv.Address(t)}
+	s.node = start(t, ctx, spec("p1", append(first, nodeFlags...)...))
 	s.other = start(t, ctx, spec("p2", "provider", "--listen", p2, "--join", p1))
 	s.gateway = start(t, ctx, spec("gw", "gateway", "--providers", p2, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--epoch", "200ms"))
 	s.addBlankMachines(t, 2)
@@ -144,7 +145,7 @@ func (s planSites) awaitRun(t *testing.T, what string, reached func(api.Run) boo
 //
 //weir:full-only
 func TestLifeOfAPlan(t *testing.T) {
-	s := startPlanSites(t)
+	s := startPlanSites(t, "--disk-places", "anywhere") // the plan's check must warn of it
 	s.expect(t, s.node, "recovery list", 0, "in no plan: gw/m0, gw/m1")
 	draft := s.expect(t, s.node, "recovery new shop --gateway gw", 0)
 	s.expect(t, s.node, "recovery set "+s.file(t, "draft.yaml", draft), 0, "plan shop is ready", "gw/m1 has no checks", "has the setting disk_places: anywhere")

@@ -106,6 +106,7 @@ func startVMSite(t *testing.T, withLibvirt bool) vmSite {
 	t.Cleanup(func() { _ = link.Close() })
 
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
+	// The tests examine earlier points, so no rule may delete one.
 	start(t, ctx, c.spec("p1", []string{"provider", "--listen", node, "--advertise", link.Addr(), "--certs", filepath.Join(certs, "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--replicas", "1", "--keep-last", "-1"}))
 	gateway := start(t, ctx, c.spec("gw", []string{"gateway", "--providers", link.Addr(), "--certs", filepath.Join(certs, "gw"),

@@ -55,6 +55,7 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 	ctx, c, address, standby := testContext(t, 15*time.Minute), &cluster{dir: t.TempDir()}, testenv.Address(t), t.TempDir()
 	certs := filepath.Join(c.dir, "certs")
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
+	// The tests examine earlier points, so no rule may delete one.
 	spec := c.spec("p1", []string{"provider", "--listen", address, "--certs", filepath.Join(certs, "p1"), "--admin", "127.0.0.1:0",
 		"--bootstrap", "--replicas", "1", "--keep-last", "-1"})
 	spec.Binary = cmp.Or(*localCopyNode, spec.Binary)

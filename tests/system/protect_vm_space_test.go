@@ -104,8 +104,7 @@ func TestEmptyProviderIsFilledAgain(t *testing.T) {
 		p.Tool("dd", "if=/dev/urandom", "of="+p.Images[1], "bs=1M", "seek=15", "count=1", "conv=notrunc")
 		p.protect(mode, "--every", "1s", "--local-copy", mode, "--standby", standby)
 		p.await("the standby disks are ready", func(s api.Protection) bool { return s.StandbyState == api.StandbyDisksReady })
-		p.weir("snapshot", "retention", mode+"-hda", "--keep-last", "33", "--keep-journal", "0",
-			"--keep-minutely", "0", "--keep-hourly", "0", "--keep-daily", "0", "--yes")
+		p.weir("snapshot", "retention", mode+"-hda", "--keep-last", "33", "--yes")
 
 		testenv.Until(t, "the gateway has recorded the rule", func() bool {
 			record, _ := os.ReadFile(filepath.Join(s.gateway.Data, "group-records", mode+".json"))

@@ -41,6 +41,7 @@ type protectedVM struct {
 
 // newProtectedVM starts the VM and `weir up`, but does not yet protect it.
 func newProtectedVM(t testing.TB, ctx context.Context, opt vmtest.Options) *protectedVM {
+	// The tests examine earlier points, so no rule may delete one.
 	return newVMBeside(t, ctx, start(t, ctx, upSpec(t, "--keep-last", "-1")), opt)
 }
 

@@ -97,6 +97,7 @@ func newServerRig(t *testing.T, recipe guest.Recipe, gateway harness.Spec, every
 	r.createDisk("nvme0n1", nil, 16<<20)
 
 	admin := testenv.Address(t)
+	// The tests examine earlier points, so no rule may delete one.
 	gateway.Args = append(gateway.Args, "--admin", admin, "--admin-tls", "on", "--keep-last", "-1")
 	r.gateway = start(t, r.ctx, gateway)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

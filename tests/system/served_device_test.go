@@ -31,6 +31,7 @@ func TestFailbackKeepsABlockDevice(t *testing.T) {
 	defer device.Close()
 
 	s := startSite(t, ctx)
+	s.provider = restartWith(t, ctx, s.provider, "--disk-places", device.Name())
 	standby := s.startGateway(t, ctx, "gw2")
 	write := func(at *harness.Daemon, extent string) {
 		run(t, ctx, "qemu-io", "-f", "raw", "-c", "write -P 7 "+extent, nbdURI(at, "v"))

@@ -35,6 +35,7 @@ func startPair(t *testing.T, ctx context.Context) *pair {
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(p.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
 	addr := testenv.Address(t)
 	p.addrs = addr
+	// The tests examine earlier points, so no rule may delete one.
 	p.nodes["p1"] = start(t, ctx, p.spec("p1", []string{"provider", "--listen", addr, "--certs", filepath.Join(p.dir, "certs", "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--keep-last", "-1"}))
 
