@@ -194,6 +194,7 @@ func TestRetireWithoutTheHost(t *testing.T) {
 	s.awaitStandbyFiles()
 	s.awaitHealthy()
 	s.prints(".pack", s.storePacks())
+	s.weir(s.node, "cluster", "retention", "none", "--shorten") // or the points stay for a week
 	s.weir(s.node, "machine", "retire", "web", "--keep", "none", "--yes")
 	s.await(s.node, "the group is deleted", func(st api.Status) bool { return len(st.Matching("web")) == 0 })
 	testenv.Until(t, "the store packs are deleted", func() bool { return s.storePacks() == "" })
@@ -225,6 +226,7 @@ func TestRetireKeepsTheDisksOfAFailover(t *testing.T) {
 	s.prints("the disk p1:"+s.path("standby/web-vda.raw"), s.weir(s.node, "machine", "retire", "web", "--yes"))
 	s.awaitDropped(s.a)
 	s.awaitHealthy()
+	s.weir(s.node, "cluster", "retention", "none", "--shorten") // or the points stay for a week
 	s.weir(s.node, "machine", "retire", "web", "--keep", "none", "--yes")
 	s.await(s.node, "the group is deleted", func(st api.Status) bool { return len(st.Matching("web")) == 0 })
 	s.awaitStandbyFiles("web-vda.raw")
