@@ -277,7 +277,7 @@ type ReadBlocksRequest struct {
 	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Blocks        []byte                 `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"` // of the volume, in bytes; its last block is padded with zeroes
-	Fast          bool                   `protobuf:"varint,5,opt,name=fast,proto3" json:"fast,omitempty"` // the node should save processor time rather than bytes; release 0.4.0 ignores it
+	Fast          bool                   `protobuf:"varint,5,opt,name=fast,proto3" json:"fast,omitempty"` // the node should save processor time rather than bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -31,7 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type BlocksClient interface {
-	// SumBlocks returns one hash for each span of some blocks of a volume at a point. Release 0.5.0 added it.
+	// SumBlocks returns one hash for each span of some blocks of a volume at a point.
 	SumBlocks(ctx context.Context, in *SumBlocksRequest, opts ...grpc.CallOption) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(ctx context.Context, in *CompareBlocksRequest, opts ...grpc.CallOption) (*CompareBlocksReply, error)
@@ -93,7 +93,7 @@ func (c *blocksClient) ChangedBlocks(ctx context.Context, in *ChangedBlocksReque
 // All implementations must embed UnimplementedBlocksServer
 // for forward compatibility.
 type BlocksServer interface {
-	// SumBlocks returns one hash for each span of some blocks of a volume at a point. Release 0.5.0 added it.
+	// SumBlocks returns one hash for each span of some blocks of a volume at a point.
 	SumBlocks(context.Context, *SumBlocksRequest) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(context.Context, *CompareBlocksRequest) (*CompareBlocksReply, error)

@@ -382,7 +382,6 @@ type SetAccessRequest struct {
 	Sequence uint64                 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"` // orders the requests of one term
 	Settings []byte                 `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`  // the group's other settings, which nodes store unread
 	// With term 0: the last term in which the gateway wrote to the group. A node that has the rules of a later term ignores the request.
-	// Gateways and nodes before release 0.7.0 do not know this field.
 	LastTerm      *uint64 `protobuf:"varint,8,opt,name=last_term,json=lastTerm,proto3,oneof" json:"last_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -242,8 +242,8 @@ type FindInJournalReply struct {
 	Point         *JournalPoint          `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`             // absent: the journal has no point between the stored one and the time
 	Unusable      string                 `protobuf:"bytes,2,opt,name=unusable,proto3" json:"unusable,omitempty"`       // why the point cannot be assembled at present; empty: it can
 	Deleted       []uint64               `protobuf:"varint,3,rep,packed,name=deleted,proto3" json:"deleted,omitempty"` // in a forwarded call: numbers of the deleted points after above
-	Sequel        *Sequel                `protobuf:"bytes,4,opt,name=sequel,proto3" json:"sequel,omitempty"`           // of point, or else of the stored point "above"; absent from nodes before release 0.8.0
-	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"`           // the leader's clock, Unix nanoseconds; 0 from nodes before release 0.8.0
+	Sequel        *Sequel                `protobuf:"bytes,4,opt,name=sequel,proto3" json:"sequel,omitempty"`           // of point, or else of the stored point "above"
+	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"`           // the leader's clock, Unix nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

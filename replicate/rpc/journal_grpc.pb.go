@@ -47,7 +47,7 @@ type JournalClient interface {
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(ctx context.Context, in *JournalActivityRequest, opts ...grpc.CallOption) (*JournalActivityReply, error)
 	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
-	// node that stores the group does not answer, except in a dry run without begun_before. Nodes before release 0.8.0 keep their journals.
+	// node that stores the group does not answer, except in a dry run without begun_before.
 	TrimJournal(ctx context.Context, in *TrimJournalRequest, opts ...grpc.CallOption) (*TrimJournalReply, error)
 }
 
@@ -127,7 +127,7 @@ type JournalServer interface {
 	// JournalActivity returns how much the group has changed in each part of a period.
 	JournalActivity(context.Context, *JournalActivityRequest) (*JournalActivityReply, error)
 	// TrimJournal removes the oldest or the most expensive parts of the journal, or previews a removal. It can be repeated. It fails if a
-	// node that stores the group does not answer, except in a dry run without begun_before. Nodes before release 0.8.0 keep their journals.
+	// node that stores the group does not answer, except in a dry run without begun_before.
 	TrimJournal(context.Context, *TrimJournalRequest) (*TrimJournalReply, error)
 	mustEmbedUnimplementedJournalServer()
 }

@@ -292,7 +292,7 @@ type MovePlanReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           []byte                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`            // the move in the JSON form of the admin API's Run, without hypervisors, networks, checks and disks
 	Orders        []byte                 `protobuf:"bytes,2,opt,name=orders,proto3" json:"orders,omitempty"`      // for exchange, in place of run: JSON; only the caller's machines
-	Selected      bool                   `protobuf:"varint,3,opt,name=selected,proto3" json:"selected,omitempty"` // the selection was applied; nodes of release 0.4.0 and earlier ignore it
+	Selected      bool                   `protobuf:"varint,3,opt,name=selected,proto3" json:"selected,omitempty"` // the selection was applied
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -896,7 +896,7 @@ type HavePacksRequest struct {
 	Group []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term  uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	Packs []*PackRef             `protobuf:"bytes,3,rep,name=packs,proto3" json:"packs,omitempty"`
-	// In a request without packs, the call is refused if the group's head is older than this point. Nodes of version 0.1.0 ignore it.
+	// In a request without packs, the call is refused if the group's head is older than this point.
 	KnownHead     *Point `protobuf:"bytes,4,opt,name=known_head,json=knownHead,proto3" json:"known_head,omitempty"`
 	Draining      bool   `protobuf:"varint,5,opt,name=draining,proto3" json:"draining,omitempty"` // the gateway holds its hosts' writes for a handover
 	Drained       bool   `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`   // with draining: every acknowledged write is committed
@@ -1327,7 +1327,7 @@ type PointInfo struct {
 	PackBytes     uint64                 `protobuf:"varint,7,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	LockedSeconds uint64                 `protobuf:"varint,8,opt,name=locked_seconds,json=lockedSeconds,proto3" json:"locked_seconds,omitempty"` // minimum time for which the point stays locked; 0: not locked
 	MinimumOnly   bool                   `protobuf:"varint,9,opt,name=minimum_only,json=minimumOnly,proto3" json:"minimum_only,omitempty"`       // the point is locked by the cluster's minimum retention, and its group has no lock of its own
-	GatewayTime   int64                  `protobuf:"fixed64,10,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`     // the time by the gateway's clock; 0 from nodes before release 0.8.0
+	GatewayTime   int64                  `protobuf:"fixed64,10,opt,name=gateway_time,json=gatewayTime,proto3" json:"gateway_time,omitempty"`     // the time by the gateway's clock
 	Lost          bool                   `protobuf:"varint,30,opt,name=lost,proto3" json:"lost,omitempty"`                                       // no replica stores the point, and none can ingest it
 	Damaged       bool                   `protobuf:"varint,31,opt,name=damaged,proto3" json:"damaged,omitempty"`                                 // on every replica that stores the point, the last scrub found a range that it could not repair
 	Stalled       bool                   `protobuf:"varint,32,opt,name=stalled,proto3" json:"stalled,omitempty"`                                 // the point cannot be read at present; see GroupStatus.stalled
@@ -1554,10 +1554,10 @@ type PointsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Points        []*PointInfo           `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`     // older points were omitted because of the size limit or the request's limit
-	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"` // number of the group's newest point; 0: the node runs an older build that does not support paging
+	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"` // number of the group's newest point
 	Kept          uint64                 `protobuf:"varint,20,opt,name=kept,proto3" json:"kept,omitempty"`    // for an outline: total number of points in the group
 	Named         uint64                 `protobuf:"varint,21,opt,name=named,proto3" json:"named,omitempty"`  // for an outline: how many of those points have a name
-	Now           int64                  `protobuf:"fixed64,22,opt,name=now,proto3" json:"now,omitempty"`     // the node's clock, Unix nanoseconds; 0 from an older build
+	Now           int64                  `protobuf:"fixed64,22,opt,name=now,proto3" json:"now,omitempty"`     // the node's clock, Unix nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1727,7 +1727,7 @@ type DeletePointsRequest struct {
 	Points   []*Point               `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	Override bool                   `protobuf:"varint,2,opt,name=override,proto3" json:"override,omitempty"` // the minimum retention does not apply; it counts only if the caller is a node
 	// The points have expired, so they are deleted as a retention rule would delete them: the journal keeps them, and named, locked and
-	// pinned points stay without an error. Nodes before release 0.7.0 ignore this field.
+	// pinned points stay without an error.
 	Expired       bool `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3346,7 +3346,7 @@ type DisksRequest struct {
 	Since         uint64                 `protobuf:"fixed64,2,opt,name=since,proto3" json:"since,omitempty"` // since and watch work as in StatusRequest
 	Watch         bool                   `protobuf:"varint,3,opt,name=watch,proto3" json:"watch,omitempty"`
 	Inspect       *Disk                  `protobuf:"bytes,4,opt,name=inspect,proto3" json:"inspect,omitempty"`                         // a disk that the caller is about to add; the reply then has only the field place
-	Candidates    bool                   `protobuf:"varint,5,opt,name=candidates,proto3" json:"candidates,omitempty"`                  // the reply then has only the field candidates; nodes before release 0.6.0 send none
+	Candidates    bool                   `protobuf:"varint,5,opt,name=candidates,proto3" json:"candidates,omitempty"`                  // the reply then has only the field candidates
 	ForGateway    string                 `protobuf:"bytes,6,opt,name=for_gateway,json=forGateway,proto3" json:"for_gateway,omitempty"` // in a request for candidates that a node forwards: the gateway that has asked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3493,7 +3493,7 @@ func (x *DiskCandidate) GetSize() int64 {
 	return 0
 }
 
-// Place describes the file, device or export of a disk that has not been added. Nodes before release 0.4.0 do not send it.
+// Place describes the file, device or export of a disk that has not been added.
 type Place struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Use           uint32                 `protobuf:"varint,1,opt,name=use,proto3" json:"use,omitempty"`             // disk.Use
@@ -4037,10 +4037,10 @@ type Kept struct {
 	Oldest        int64                  `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // time of the oldest unnamed point, Unix nanoseconds; 0: there is no point
 	LockDays      uint32                 `protobuf:"varint,2,opt,name=lock_days,json=lockDays,proto3" json:"lock_days,omitempty"`
 	LockedPoints  uint32                 `protobuf:"varint,3,opt,name=locked_points,json=lockedPoints,proto3" json:"locked_points,omitempty"`
-	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                                  // growth of a locked group, in bytes per day; 0: none, or unknown
-	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"`        // the retention rule is the default of an earlier version, and nobody has confirmed it
-	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                                // the cluster has replaced such an old default with its current default
-	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                                      // absent from nodes before release 0.5.0
+	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                           // growth of a locked group, in bytes per day; 0: none, or unknown
+	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"` // the retention rule is the default of an earlier version, and nobody has confirmed it
+	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                         // the cluster has replaced such an old default with its current default
+	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`
 	MinimumDays   uint32                 `protobuf:"varint,7,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"`     // the cluster's minimum retention
 	Refused       *RefusedDeletion       `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`                                 // the latest one; absent a day after it
 	JournalSince  int64                  `protobuf:"varint,32,opt,name=journal_since,json=journalSince,proto3" json:"journal_since,omitempty"` // time of the oldest point in any node's journal, Unix nanoseconds; 0: there is none
@@ -4340,7 +4340,7 @@ type GroupStatus struct {
 	HeadTime    int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
 	Stuck       *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// Set instead of stuck if every reachable replica keeps failing to ingest the next point, and not only because of damage. The later
-	// points become readable when the cause ends, so the gateway sends no resync commit. Absent from nodes before release 0.6.0.
+	// points become readable when the cause ends, so the gateway sends no resync commit.
 	Stalled         *Stuck         `protobuf:"bytes,73,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	StalledReplicas []string       `protobuf:"bytes,74,rep,name=stalled_replicas,json=stalledReplicas,proto3" json:"stalled_replicas,omitempty"` // the replicas that keep failing to ingest a point that another replica has verified
 	UnverifiedMs    int64          `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"`         // how long the oldest point that no replica has verified has waited; 0: less than 10 s
@@ -4688,7 +4688,7 @@ func (x *Contact) GetClockAheadSeconds() int64 {
 type StatusRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Gateway *GatewayReport         `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // a gateway's report on its own state, sent once a second
-	// The remaining fields filter the groups in the reply. Nodes of older builds ignore them and list all groups.
+	// The remaining fields filter the groups in the reply.
 	Only          []byte `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // list only this group
 	NoGroups      bool   `protobuf:"varint,3,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`
 	Own           bool   `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`                                          // for a gateway: list only the groups that it owns or has owned
@@ -4788,7 +4788,7 @@ type GatewayReport struct {
 	Complete          bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`                                                // groups that the report does not list have no lag and were not cut over
 	Policies          []*GroupPolicy         `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`                                                // the gateway's default policy, and the policies of groups that differ from it
 	ClockAheadSeconds int64                  `protobuf:"zigzag64,7,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"` // how far the gateway's clock has been ahead of the leader's for some time; 0: they agree
-	Level             uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                                                      // the feature level that the gateway, and its partner in a pair, support for good; 0 before release 0.9.0
+	Level             uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                                                      // the gateway's feature level, for which a leader of release 0.9.0 waits before it creates the leaf key
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -5040,13 +5040,13 @@ type StatusReply struct {
 	Nodes           []*NodeStatus          `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Groups          []*GroupStatus         `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	AppliedIndex    uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Edition         uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"`                                         // version ID of this reply; 0: none was requested, or the node does not support editions
-	Changes         bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`                                          // groups lists only the groups that changed since the edition in StatusRequest.since
-	Hosts           []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                              // not for gateways
-	MinimumDays     uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"`              // the minimum retention of all groups; 0: none
-	Level           uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                             // the feature level that all nodes support; 0: the node is older than level 11
-	Defaults        *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`                                        // absent from nodes before release 0.5.0
-	Clock           int64                  `protobuf:"fixed64,12,opt,name=clock,proto3" json:"clock,omitempty"`                                            // the leader's clock, Unix nanoseconds; 0: the node does not lead, or is too old
+	Edition         uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"`                            // version ID of this reply; 0: none was requested, or the node does not support editions
+	Changes         bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`                             // groups lists only the groups that changed since the edition in StatusRequest.since
+	Hosts           []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                 // not for gateways
+	MinimumDays     uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the minimum retention of all groups; 0: none
+	Level           uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                // the feature level that all nodes support
+	Defaults        *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`
+	Clock           int64                  `protobuf:"fixed64,12,opt,name=clock,proto3" json:"clock,omitempty"`                                            // the leader's clock, Unix nanoseconds; 0: the node does not lead
 	LeafKeyObstacle string                 `protobuf:"bytes,13,opt,name=leaf_key_obstacle,json=leafKeyObstacle,proto3" json:"leaf_key_obstacle,omitempty"` // names a daemon that keeps the cluster from creating its leaf key; empty: there is none
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -30,8 +30,8 @@ type SignBlocksRequest struct {
 	Runs          []uint64               `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`   // pairs of counts: blocks to skip, then blocks to describe, at most 256 in a pair and 4096 in all
 	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`          // bytes of the volume at the point
 	Leaves        bool                   `protobuf:"varint,5,opt,name=leaves,proto3" json:"leaves,omitempty"`      // return leaves instead of signatures
-	Outline       bool                   `protobuf:"varint,6,opt,name=outline,proto3" json:"outline,omitempty"`    // return outlines; release 0.4.0 ignores it
-	Differing     []byte                 `protobuf:"bytes,7,opt,name=differing,proto3" json:"differing,omitempty"` // if not empty, return details: 2 bytes for each block, with a bit for each grain; release 0.4.0 ignores it
+	Outline       bool                   `protobuf:"varint,6,opt,name=outline,proto3" json:"outline,omitempty"`    // return outlines
+	Differing     []byte                 `protobuf:"bytes,7,opt,name=differing,proto3" json:"differing,omitempty"` // if not empty, return details: 2 bytes for each block, with a bit for each grain
 	Scheme        *LeafScheme            `protobuf:"bytes,8,opt,name=scheme,proto3" json:"scheme,omitempty"`       // of the leaves; its key also seeds the signatures
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
