@@ -18,7 +18,7 @@
 //	docs        -
 //	admin       target/backoff, target/crc32c, target/release, target/shell, target/textfile, intercept/durable, intercept/vfs, docs
 //	appliance   target, classify, intercept, replicate, raftstore, admin
-//	cmd         appliance, admin, target/shell, target/textfile
+//	cmd         appliance, admin, target/release, target/shell, target/textfile
 //	tests       everything
 //
 // Test code in any package may also import tests/testenv and the packages below it. Only test code

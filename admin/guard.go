@@ -51,15 +51,13 @@ func (g *guard) before(next http.Handler) http.Handler {
 			return
 		}
 
-		greeting := r.Header.Get(release.Header)
-		if err := release.Check("the caller", greeting); err != nil {
-			refuse(w, fmt.Errorf("%w: %w", api.ErrConflict, err))
-			return
-		}
-
 		caller := g.gate.Identify(r, login.CookieName(r))
 		if err := g.admit(r, caller); err != nil {
 			g.denyOrRedirect(w, r, err)
+			return
+		}
+		if err := checkRelease(r, caller); err != nil {
+			refuse(w, err)
 			return
 		}
 
@@ -70,7 +68,7 @@ func (g *guard) before(next http.Handler) http.Handler {
 		}
 		defer done()
 
-		r = r.WithContext(release.WithGreeting(ctx, greeting))
+		r = r.WithContext(ctx)
 		answered, err := bodies.read(w, r, caller)
 		if err != nil {
 			refuse(w, err)
@@ -254,4 +252,17 @@ func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusOK
 	}
 	_ = writeJSON(w, status, h) // encoding strings and integers cannot fail
+}
+
+// checkRelease refuses a caller whose release does not work with this one. Users' own programs need
+// not name a release, but an agent must.
+func checkRelease(r *http.Request, caller auth.Caller) error {
+	greeting := r.Header.Get(release.Header)
+	if greeting == "" && caller.Role != auth.Protector {
+		return nil
+	}
+	if err := release.Check("the caller", greeting); err != nil {
+		return fmt.Errorf("%w: %w", api.ErrConflict, err)
+	}
+	return nil
 }

@@ -249,3 +249,16 @@ func TestCallerOfAnotherReleaseIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentWithoutGreetingIsRefused(t *testing.T) {
+	s, h := start(t, newFake(), true)
+	token, err := s.guard.gate.AddProtectorToken("test", "db")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	resp, text := call(t, h, "POST", "/protections/db/rounds", "{}", "Authorization", "Bearer "+token.Secret)
+	if resp.StatusCode != http.StatusConflict || !strings.Contains(text, "Upgrade it to "+release.OldestPeer) {
+		t.Errorf("%d: %s", resp.StatusCode, text)
+	}
+}

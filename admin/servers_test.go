@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/target/release"
 )
 
 // protectedServers keeps the settings of machines, and the latest write.
@@ -124,6 +125,7 @@ func serversOverTLS(t *testing.T) (*Server, *protectedServers, func(machine stri
 func exchange(s *Server, token, method, path, body string) *httptest.ResponseRecorder {
 	req, w := httptest.NewRequest(method, "http://127.0.0.1"+path, strings.NewReader(body)), httptest.NewRecorder()
 	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set(release.Header, release.Greeting)
 	s.Handler().ServeHTTP(w, req)
 	return w
 }

@@ -115,7 +115,6 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.renewals = cluster.NewRenewer(p)
 	s.selfReport = group.NewSelfReport(groups)
 	c.OnPoll(groups.RememberStandbyDisks)
-	c.OnPoll(c.MarkIfKeyed)
 
 	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) || s.restores.NeedsPin(pin) })
 	s.clones = clones.New(p, c, groups, s.pins)

@@ -123,7 +123,6 @@
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node
 //	DATA/access/                  access rules of volumes; see package access
 //	DATA/closes-clones            at a node: its access rules have been converted; see docs/dev/formats/README.md
-//	DATA/keyed-leaves             the cluster has a leaf key, so no release before 0.9.0 can open the data
 //	DATA/reservations/            persistent SCSI reservations
 //	DATA/clones/                  data written to clones
 //	DATA/traces/                  recorded traces

@@ -159,8 +159,6 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 
 	if l.supervisor != nil {
 		p.Ballot, p.BeforeReply, p.ServiceAddress = l.supervisor.Ballot, l.supervisor.AwaitLease, l.turn.Address
-		p.PartnerMayGoBack = l.supervisor.PartnerMayGoBack
-		l.supervisor.SetMayGoBack(p.MayGoBack)
 		if l.turn.InPair {
 			p.MayReplicate = l.turn.Started()
 		}
@@ -197,7 +195,6 @@ func (s *System) startAs(ctx context.Context, l restartState) error {
 	}
 
 	s.proc.ReserveForRecords()
-	s.proc.WatchVersion()
 	if l.supervisor != nil && !l.turn.Primary {
 		return s.startSecondary()
 	}

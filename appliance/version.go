@@ -5,19 +5,15 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/target/release"
 )
-
-// OldestRelease returns the oldest release that can open all of the given data directories.
-func OldestRelease(data ...string) string { return daemon.OldestRelease(data...) }
 
 // archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds
 // without a repository.
 const archiveCommit = "$Format:%H$"
 
 // Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the
-// tree had uncommitted changes: for example "0.9.0-1a2b3c4d+".
+// tree had uncommitted changes: for example "0.10.0-1a2b3c4d+".
 func Version() string { return thisBuild().version() }
 
 // Commit returns the hash of the commit that this program was built from, or "" if it is not known.

@@ -2,10 +2,8 @@ package raftstore
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -13,7 +11,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -31,7 +28,7 @@ func (g *testGateway) admit(n int64) *rpc.AdmitConversionReply {
 	return reply
 }
 
-// callWithoutGreeting asks a node for its status, as a program of release 0.8.0 does.
+// callWithoutGreeting asks a node for its status, and does not name its own release.
 func (c *testCluster) callWithoutGreeting(role, name string) error {
 	conf := c.ca.Issue(role, name)
 	cc, err := grpc.NewClient(c.addrs[c.leader()], grpc.WithTransportCredentials(credentials.NewTLS(conf)))
@@ -46,8 +43,6 @@ func (c *testCluster) callWithoutGreeting(role, name string) error {
 
 func TestNewClusterHasItsKeyAtTheFirstSession(t *testing.T) {
 	c := startCluster(t, 1)
-	wantErr(t, c.callWithoutGreeting(rights.Gateway, "old"), nil)
-
 	g := c.gateway()
 	request := &rpc.OpenSessionRequest{Group: g.group.UUID[:], Gateway: g.id[:], GatewayName: "gw"}
 	session, err := rpc.NewProviderClient(g.cl).OpenSession(g.ctx(), request)
@@ -60,10 +55,6 @@ func TestNewClusterHasItsKeyAtTheFirstSession(t *testing.T) {
 		t.Error("the key has changed")
 	}
 
-	wantErr(t, c.callWithoutGreeting(rights.Gateway, "old"), release.ErrIncompatible)
-	wantErr(t, c.callWithoutGreeting(rights.Node, "n1"), release.ErrIncompatible)
-	wantErr(t, c.callWithoutGreeting(rights.Operator, "admin"), nil)
-
 	commit := g.next("")
 	commit.Volumes[0].Scheme = leaf.NewKey().Scheme()
 	_, err = g.send(commit)
@@ -74,64 +65,13 @@ func TestNewClusterHasItsKeyAtTheFirstSession(t *testing.T) {
 	wantErr(t, err, nil)
 }
 
-func TestLeafKeyWaitsForEveryDaemon(t *testing.T) {
-	c := newTestCluster(t)
-	var onTrial atomic.Bool
-	onTrial.Store(true)
-	opt := c.options("n1")
-	opt.MayGoBack = onTrial.Load
-	n := c.openWith("n1", opt)
-	wantErr(t, n.WaitReady(t.Context()), nil)
-
-	g := c.gateway()
-	g.mustOpen()
-	lost := meta.Subject{Role: rights.Gateway, Name: "lost"}
-	_, err := rpc.NewProviderClient(c.clientAs(c.ca.Issue(lost.Role, lost.Name))).ChangeHost(g.ctx(),
-		&rpc.ChangeHostRequest{Role: lost.Role, Name: lost.Name, Record: &rpc.HostRecord{}})
-	wantErr(t, err, nil)
-
-	expect := func(gatewayLevel uint32, obstacle string) {
-		t.Helper()
-		request := &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Level: gatewayLevel}}
-
-		// A concurrent round of the housekeeper may replace the node's report with an older one.
-		testenv.Eventually(t, "the leader has the current reports", func() error {
-			_, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
-			wantErr(t, err, nil)
-
-			n.members.Membership.Maintain(g.ctx())
-			reply := g.admit(0)
-			status, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), request)
-			wantErr(t, err, nil)
-
-			hasKey := len(reply.GetLeafKey()) > 0
-			if hasKey && obstacle != "" {
-				t.Fatalf("the cluster has a key; want the obstacle %q", obstacle)
-			}
-			if !hasKey && obstacle == "" {
-				return fmt.Errorf("the cluster has no key: refusal %q", reply.GetRefusal())
-			}
-			if !strings.HasPrefix(reply.GetRefusal(), obstacle) || status.GetLeafKeyObstacle() != reply.GetRefusal() {
-				return fmt.Errorf("refusal %q and status %q, want %q", reply.GetRefusal(), status.GetLeafKeyObstacle(), obstacle)
-			}
-			return nil
-		})
-	}
-
-	expect(0, "node n1 has not completed its upgrade")
-	onTrial.Store(false)
-	expect(0, "gateway gw has not completed its upgrade")
-	expect(members.ReportedLevel(true), "gateway gw has not completed its upgrade")
-	expect(members.Level, "gateway lost is unreachable")
-	if level := consensus.View(n.raft, (*meta.State).Level); level != meta.LevelJournal {
-		t.Errorf("level %d without a key", level)
-	}
-
-	wantErr(t, n.members.Registrar.LowerKeyStatus(g.ctx(), lost, meta.Revoked), nil)
-	expect(members.Level, "")
+func TestCallerWithoutGreetingIsRefused(t *testing.T) {
+	c := startCluster(t, 1)
+	wantErr(t, c.callWithoutGreeting(rights.Gateway, "old"), release.ErrIncompatible)
+	wantErr(t, c.callWithoutGreeting(rights.Node, "n1"), release.ErrIncompatible)
+	wantErr(t, c.callWithoutGreeting(rights.Operator, "admin"), release.ErrIncompatible)
 }
 
-// A status that names no obstacle before the key exists would pass for that of an earlier release.
 func TestStatusNamesAnObstacleUntilTheKeyExists(t *testing.T) {
 	c := startCluster(t, 1)
 	operator := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Operator, "admin")))
@@ -143,45 +83,26 @@ func TestStatusNamesAnObstacleUntilTheKeyExists(t *testing.T) {
 	}
 }
 
-// The leader learns of a gateway's level from the node that the gateway calls.
+// A cluster that has a group but no key creates the key without a new session, although a node and
+// the group's gateway are unreachable.
 //
 //weir:extra
-func TestLeafKeyWaitsForAnUnreachableNode(t *testing.T) {
+func TestLeafKeyWaitsForNoDaemon(t *testing.T) {
 	c := startCluster(t, 3)
-	absent := c.follower()
-	c.stop(absent)
+	c.stop(c.follower())
 
 	g := c.gateway()
+	testenv.Eventually(t, "the group exists", func() error {
+		_, err := c.nodes[c.leader()].raft.Propose(&meta.OpenSession{Group: g.group, Gateway: g.id, GatewayName: "gw"})
+		return err
+	})
+	testenv.Until(t, "the cluster has a key", func() bool {
+		leader := c.nodes[c.leader()]
+		leader.members.Membership.Maintain(g.ctx())
+		return !consensus.View(leader.raft, (*meta.State).LeafKey).IsZero()
+	})
+
 	g.mustOpen()
-
-	// A node that is slow to report, or that a new leader has not asked yet, also counts as unreachable.
-	testenv.Eventually(t, "the refusal names the stopped node", func() error {
-		reply := g.admit(0)
-		if len(reply.GetLeafKey()) > 0 {
-			t.Fatal("the cluster has a key although a node is stopped")
-		}
-		if reply.GetRefusal() != "node "+absent+" is unreachable" {
-			return fmt.Errorf("refusal %q", reply.GetRefusal())
-		}
-		return nil
-	})
-
-	c.start(absent)
-	atFollower, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{c.addrs[c.follower()]}, TLS: c.ca.Issue(rights.Gateway, "gw")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer atFollower.Close()
-
-	testenv.Eventually(t, "the cluster has a key", func() error {
-		_, err := rpc.NewProviderClient(atFollower).Status(g.ctx(), &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Level: members.Level}})
-		if reply := g.admit(0); len(reply.GetLeafKey()) == 0 {
-			return errors.Join(err, errors.New(reply.GetRefusal()))
-		}
-		return nil
-	})
-
-	c.stop(c.follower())
 	testenv.Eventually(t, "pieces wait for the node", func() error {
 		if refusal := g.admit(1).GetRefusal(); !strings.HasSuffix(refusal, "is unreachable") {
 			return fmt.Errorf("refusal %q", refusal)

@@ -99,7 +99,6 @@ func (n *Node) open() error {
 		ReserveBytes: o.ReserveBytes,
 		OrphanAge:    o.orphanAge,
 		KeepLastSet:  o.keepLastSet,
-		MayGoBack:    o.MayGoBack,
 		Damages:      func() []*rpc.Damage { return n.services.scrubs.Damages() },
 	}, n.log)
 
@@ -127,7 +126,7 @@ func (n *Node) open() error {
 	})
 
 	n.members = m
-	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)
+	objects := cloud.NewCollector(n.raft, m.Reports, o.fault, n.log)
 	if o.Bucket.Enabled() {
 		var err error
 		if n.bucket, err = cloud.Open(o.Bucket, n.folder, n.peers, objects); err != nil {

@@ -101,10 +101,6 @@ type Options struct {
 	// Unlisted limits the locations if the administrator has listed none. It may be nil.
 	Unlisted *UnlistedPlaces
 
-	// MayGoBack reports whether the node may still return to the previous release by itself. The
-	// cluster creates no leaf key meanwhile. It must not block. Default: false.
-	MayGoBack func() bool
-
 	Now    func() time.Time // the wall clock, for stored times; default time.Now
 	Logger *slog.Logger     // default: discard
 
@@ -173,9 +169,6 @@ func (o *Options) complete() error {
 
 	if o.Audit == nil {
 		o.Audit = noAudit{}
-	}
-	if o.MayGoBack == nil {
-		o.MayGoBack = func() bool { return false }
 	}
 	if o.clock == nil {
 		o.clock = time.Now

@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
@@ -180,35 +179,14 @@ func TestQuotaAfterRestart(t *testing.T) {
 	w.sameEverywhere(c, commit.Point())
 }
 
-// A quota is refused while a reachable member is too old to know the command.
-func TestQuotaTakesLevel(t *testing.T) {
-	c := startCluster(t, 3)
-	g := c.gateway()
+func TestQuotaIsReplicated(t *testing.T) {
+	g := startCluster(t, 3).gateway()
 	g.mustOpen()
 
-	leader := c.nodes[c.leader()]
-	testenv.Until(t, "all nodes have reported", func() bool {
-		for _, node := range leader.raft.Nodes() {
-			if _, ok := leader.members.Reports.LevelOf(node.ID); !ok {
-				return false
-			}
-		}
-		return true
-	})
-
-	set := func() error {
-		_, err := rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.group.UUID[:], Bytes: 5})
-		return err
-	}
-
-	if err := leader.members.Levels.RequireLevel(t.Context(), members.Level+1); !errors.Is(err, rpc.ErrTooOld) {
-		t.Errorf("a level above this build's: %v", err)
-	}
-	if err := set(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.group.UUID[:], Bytes: 5})
+	wantErr(t, err, nil)
 
 	testenv.Until(t, "the node that is asked tells the quota", func() bool { return g.status().GetQuotaBytes() == 5 })
-	_, err := rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.id[:], Bytes: 5})
+	_, err = rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.id[:], Bytes: 5})
 	wantErr(t, err, rpc.ErrUnknown)
 }

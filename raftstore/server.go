@@ -72,7 +72,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		grpc.Creds(port.Credentials{TransportCredentials: credentials.NewTLS(n.opt.TLS)}),
 		grpc.MaxConcurrentStreams(callsAtOncePerConn),
 		grpc.UnaryInterceptor(g.Intercept),
-		grpc.ChainUnaryInterceptor(rpc.NameCaller, g.RefuseUnkeyed),
+		grpc.ChainUnaryInterceptor(rpc.NameCaller),
 		grpc.WaitForHandlers(true),
 	)...)
 

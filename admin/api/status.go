@@ -102,8 +102,8 @@ func (c Conversion) Text() string {
 	return "the conversion of " + volumes + " to keyed block hashes waits: " + c.Waits
 }
 
-// ClusterTime returns the time from which a relative time of a recovery point counts. A daemon
-// before release 0.8.0 reports only its own clock.
+// ClusterTime returns the time from which a relative time of a recovery point counts. It is the
+// daemon's own clock if that of the cluster is unknown.
 func (s Status) ClusterTime() time.Time {
 	if s.ClusterNow.IsZero() {
 		return s.Now

@@ -256,7 +256,7 @@ func (c *Client) request(ctx context.Context, method, path string, r calls.Reque
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkRelease(ctx, resp); err != nil {
+	if err := c.checkRelease(resp); err != nil {
 		_ = resp.Body.Close()
 		return nil, err
 	}

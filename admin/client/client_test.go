@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/release"
 )
 
 // answering returns a client of a server that answers every call with status, type and body.
@@ -25,7 +26,10 @@ func answering(t *testing.T, status int, kind, body string) *Client {
 func clientOf(t *testing.T, handler http.HandlerFunc) *Client {
 	t.Helper()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	s := httptest.NewServer(handler)
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(release.Header, release.Greeting)
+		handler(w, r)
+	}))
 	t.Cleanup(s.Close)
 	c, err := New(Options{Address: s.URL})
 	if err != nil {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,16 +26,13 @@ func (c *Client) greet(ctx context.Context) error {
 	return resp.Body.Close()
 }
 
-// checkRelease refuses a daemon that does not work with this program. A daemon that sends no
-// greeting is asked for its version once.
-func (c *Client) checkRelease(ctx context.Context, resp *http.Response) error {
+// checkRelease refuses a daemon that does not work with this program.
+func (c *Client) checkRelease(resp *http.Response) error {
+	// A failure without a greeting may come from a proxy.
 	greeting := resp.Header.Get(release.Header)
-	if greeting == "" && !c.releaseKnown.Load() {
-		status, err := answer[struct{ Version string }](c.authorized(ctx, http.MethodGet, calls.Root+"/status", calls.Request{}))
-		if err != nil && !errors.Is(err, api.ErrForbidden) { // an agent's token may never read the status
-			return nil // the call reports its own failure, and the next one asks again
-		}
-		greeting = status.Version
+	failed := resp.StatusCode >= http.StatusMultipleChoices
+	if greeting == "" && (failed || c.releaseKnown.Load()) {
+		return nil
 	}
 
 	if err := release.Check("the daemon at "+c.base, greeting); err != nil {

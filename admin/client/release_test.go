@@ -15,15 +15,14 @@ import (
 
 // An old daemon could ignore a part of a request, so it must not get the change at all.
 func TestReleaseIsCheckedBeforeAChange(t *testing.T) {
-	const greet, status, change = "GET /healthz", "GET /api/v1/status", "POST /api/v1/recovery/plans/shop/check"
+	const greet, change = "GET /healthz", "POST /api/v1/recovery/plans/shop/check"
 	for _, tc := range []struct {
-		name, greeting, version string
-		refusal                 string
-		requests                []string
+		name, greeting string
+		refusal        string
+		requests       []string
 	}{
 		{name: "this release", greeting: release.Greeting, requests: []string{greet, change, change}},
-		{name: "no greeting", version: "0.8.0-1a2b3c4d", requests: []string{greet, status, change, change}},
-		{name: "too old", version: "0.7.0-1a2b3c4d", refusal: "Upgrade it to 0.8.0", requests: []string{greet, status, greet, status}},
+		{name: "no greeting", refusal: "Upgrade it to " + release.OldestPeer, requests: []string{greet, greet}},
 		{name: "too new", greeting: "99.0.0; oldest=98.0.0", refusal: "older program to 98.0.0", requests: []string{greet, greet}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -32,10 +31,8 @@ func TestReleaseIsCheckedBeforeAChange(t *testing.T) {
 				if requests <- r.Method + " " + r.URL.Path; r.Header.Get(release.Header) != release.Greeting {
 					t.Errorf("%s has no greeting", r.URL)
 				}
-				if tc.greeting != "" {
-					w.Header().Set(release.Header, tc.greeting)
-				}
-				fmt.Fprintf(w, `{"version": %q}`, tc.version)
+				w.Header().Set(release.Header, tc.greeting)
+				fmt.Fprint(w, "{}")
 			})
 
 			for range 2 {

@@ -10,12 +10,14 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/target/release"
 )
 
 func TestLocalTokenIsReadAgainAfterARestart(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	var valid atomic.Value
 	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(release.Header, release.Greeting)
 		if r.Header.Get("Authorization") != "Bearer "+valid.Load().(string) {
 			w.WriteHeader(http.StatusUnauthorized)
 		}

@@ -33,7 +33,7 @@ type Report struct {
 	Cancel  string   `json:"cancel,omitempty"` // the ID of a failback
 	Seen    string   `json:"seen,omitempty"`   // the version of the daemon's latest State
 
-	Volumes bool `json:"volumes,omitempty"` // the gateway can fail attached volumes back
+	Volumes bool `json:"volumes,omitempty"` // always set; a node of release 0.9.0 refuses the report otherwise
 
 	Lost []string `json:"lost,omitempty"` // with Cancel, the groups that the gateway takes back without the gateway that served them
 }

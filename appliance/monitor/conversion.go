@@ -4,19 +4,13 @@ import (
 	"cmp"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/release"
 )
 
 // conversion describes the conversion to keyed leaves, or returns nil if no volume needs it. A
 // gateway counts its own volumes, and a node those of the cluster.
 func (s *Overview) conversion(seen *rpc.StatusReply) *api.Conversion {
 	all := api.Conversion{Waits: seen.GetLeafKeyObstacle()}
-	if all.Waits == "" && seen != nil && seen.GetLevel() < meta.LevelKeyed { // only an earlier release names no obstacle
-		all.Waits = release.NotUpgraded("node " + seen.GetNode())
-	}
-
 	if s.proc.HasGateway() {
 		for _, g := range s.groups.Serving() {
 			c := g.Conversion()

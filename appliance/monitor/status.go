@@ -25,6 +25,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -263,7 +264,7 @@ func (s *Overview) gatherStatus() api.Status {
 		Alerts:        s.alerts.firing(),
 		Pair:          s.Pair(),
 		Appliance:     s.proc.OnAppliance(),
-		OldestRelease: daemon.OldestRelease(s.proc.Config.Data),
+		OldestRelease: release.OldestReader,
 	}
 
 	if s.proc.Secondary != nil && st.Pair != nil && len(st.Pair.Members) > 0 { // it has started nothing but its admin port

@@ -40,8 +40,11 @@ type hello struct {
 	Version  string            `json:"version"`
 	Release  string            `json:"release,omitempty"` // the greeting of package release
 	Settings map[string]string `json:"settings"`
-	Settled  bool              `json:"settled,omitempty"` // the member stays at its release; absent before release 0.9.0
+	Settled  bool              `json:"settled,omitempty"` // always set; a partner of release 0.9.0 delays the leaf key otherwise
 }
+
+// checkRelease refuses a partner whose release does not work with this one.
+func (h *hello) checkRelease() error { return release.Check("gateway "+h.Name, h.Release) }
 
 // report is the part of a member's condition that its partner shows or acts on.
 type report struct {
@@ -208,7 +211,7 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 	received := make(chan struct{})
 	s.tasks.Go(func() {
 		defer close(received)
-		c.receive(s.checkHello, func(p vote.Status) { s.event(func(m *vote.Machine) vote.Step { return m.Receive(p) }) })
+		c.receive((*hello).checkRelease, func(p vote.Status) { s.event(func(m *vote.Machine) vote.Step { return m.Receive(p) }) })
 	})
 
 	s.tasks.Go(func() { s.sendBeats(c) })
@@ -334,7 +337,7 @@ func (s *Supervisor) sendHellos(c *session) {
 			Version:  s.opt.Version,
 			Release:  release.Greeting,
 			Settings: s.opt.Settings(),
-			Settled:  s.settled(),
+			Settled:  true,
 		}
 		s.ownHello.Store(own)
 		c.send(message{Hello: own})

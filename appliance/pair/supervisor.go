@@ -41,7 +41,6 @@ type Options struct {
 	Name     string                   // of this machine
 	Version  string                   // of this program
 	Settings func() map[string]string // digests of the settings that both members should share, by name
-	IsKeyed  func() bool              // reports whether the data may hold keyed leaves
 
 	Timeout     time.Duration // how long the partner may be silent before the link counts as broken
 	ResyncRate  int64         // bytes per second that a resync may compare; 0: no limit
@@ -70,7 +69,6 @@ type Supervisor struct {
 	fault       atomic.Pointer[string] // why the last link ended, or could not be opened
 	obstacle    atomic.Pointer[string] // the secondary's latest result of CheckStart
 	ownHello    atomic.Pointer[hello]
-	mayGoBack   atomic.Pointer[func() bool]
 	verified    atomic.Pointer[api.PairVerification]
 	copiedBytes atomic.Int64 // by resyncs that have ended
 	keepsRole   atomic.Bool  // the primary is stopping without a yield

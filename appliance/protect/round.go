@@ -161,7 +161,7 @@ func (d *Disk) hashes(ctx context.Context, at api.RoundDiskName, off, n int64) (
 		return Hashes{}, fmt.Errorf("the hash key of round %s: %w", d.round.ID, err)
 	}
 
-	at.Keyed = !key.IsZero()
+	at.Keyed = true
 	list, err := d.target.RoundHashes(ctx, at, off, n)
 	return Hashes{Scheme: key.Scheme(), Off: off, List: list}, err
 }

@@ -20,7 +20,7 @@ type Target interface {
 	// RoundHashes returns the ChunkHash of each chunk of the copy's current content in [off,
 	// off+n). off is a multiple of ChunkBytes, and n is at most api.RoundHashesMax. From then on,
 	// the disk has no Since until a round is sealed, unless at.Check is set. The hashes use the
-	// round's HashKey if at.Keyed is set, and otherwise no key.
+	// round's HashKey, and at.Keyed must be set.
 	RoundHashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error)
 
 	// WriteRound writes at most api.RoundWriteMax bytes. They are durable only once the round is

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/target/release"
 )
 
 // answering starts a fake daemon that answers every request with v, or with a problem if v is an
@@ -21,6 +22,7 @@ import (
 func answering(t *testing.T, v any) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(release.Header, release.Greeting)
 		if err, ok := v.(error); ok {
 			p := api.ProblemOf(err)
 			w.Header().Set("Content-Type", api.ProblemMediaType)
@@ -125,7 +127,10 @@ func streaming(t *testing.T, v any) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "event: result\ndata: %s\n\n", b) }))
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(release.Header, release.Greeting)
+		fmt.Fprintf(w, "event: result\ndata: %s\n\n", b)
+	}))
 	t.Cleanup(s.Close)
 	return s.URL
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/target/release"
 )
 
 // fakeDaemon answers reads from a table, and records and refuses all changes.
@@ -59,6 +60,7 @@ func newFakeDaemon(t *testing.T, role api.Role, cluster string, groups ...string
 }
 
 func (f *fakeDaemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set(release.Header, release.Greeting)
 	body, _ := io.ReadAll(r.Body)
 	path := strings.TrimPrefix(r.URL.Path, calls.Root)
 	f.mu.Lock()

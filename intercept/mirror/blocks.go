@@ -9,8 +9,6 @@ import (
 	"io"
 	"sync"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
@@ -55,14 +53,7 @@ type blockHash func(dst, block []byte)
 // newBlockHash returns the hash function of a link. Hosts choose the content of the blocks, so the
 // function has a key, which they cannot learn. GMAC with a constant nonce is safe here, because its
 // tags go only to the partner, which has the key anyway.
-func newBlockHash(linkID uint64, version int64) (blockHash, error) {
-	if version < versionWithKeyedHash {
-		return func(dst, block []byte) {
-			sum := xxh3.Hash128Seed(block, linkID).Bytes()
-			copy(dst, sum[:])
-		}, nil
-	}
-
+func newBlockHash(linkID uint64) (blockHash, error) {
 	key, err := aes.NewCipher(binary.LittleEndian.AppendUint64([]byte(magic), linkID))
 	if err != nil {
 		return nil, err

@@ -106,9 +106,8 @@ func (l *Link) Rescue(save func(rel string, content []byte) error) (keep []strin
 		case guard == KeepIfMissing:
 			// The data is too large to pass to save, so it stays on the secondary.
 			keep = append(keep, remote.rel)
-		case remote.kind == kindFile && l.version.Load() >= versionWithRead:
-			// A small file is missing, or may differ. A secondary with an older protocol cannot
-			// send it.
+		case remote.kind == kindFile:
+			// A small file is missing, or may differ.
 			if err := l.rescueFile(remote.rel, guard, save); err != nil {
 				return nil, err
 			}

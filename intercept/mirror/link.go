@@ -36,12 +36,11 @@ const (
 
 // Link is the primary's connection to a secondary. It is safe for concurrent use.
 type Link struct {
-	fs      *FS
-	id      uint64 // random; also the key of hash
-	hash    blockHash
-	lanes   [Conns]*lane
-	phase   atomic.Int32
-	version atomic.Int64 // of the protocol
+	fs    *FS
+	id    uint64 // random; also the key of hash
+	hash  blockHash
+	lanes [Conns]*lane
+	phase atomic.Int32
 
 	done     chan struct{} // closed when the link has broken
 	released chan struct{} // closed when syncs no longer need this link
@@ -98,7 +97,7 @@ func newLink(f *FS, conns [Conns]net.Conn) (*Link, error) {
 	}
 
 	var err error
-	if l.hash, err = newBlockHash(l.id, l.version.Load()); err != nil {
+	if l.hash, err = newBlockHash(l.id); err != nil {
 		return nil, err
 	}
 
@@ -127,7 +126,6 @@ func (l *Link) greet(conn net.Conn, d *decoder) error {
 		return fmt.Errorf("%w: the answer is for link %x and version %d, not link %x and version %d", ErrProtocol, id, chosen, l.id, version)
 	}
 
-	l.version.Store(chosen)
 	return conn.SetDeadline(time.Time{})
 }
 

@@ -50,9 +50,6 @@ func (f *FS) readPartner(rel string, p []byte, off int64) bool {
 // it cannot supply reads as zeroes.
 func (l *Link) read(rel string, p []byte, off int64) bool {
 	clear(p)
-	if l.version.Load() < versionWithRead {
-		return true
-	}
 	reply, err := l.call(message{op: opRead, off: off, n: int64(len(p)), payload: []byte(rel)}, l.timeout())
 	if err == nil {
 		copy(p, reply.payload)

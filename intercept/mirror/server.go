@@ -168,13 +168,12 @@ func (s *server) check(err error) {
 
 func (s *server) greet(p *peer, d *decoder) error {
 	_ = p.conn.SetDeadline(time.Now().Add(helloTimeout)) // fails only on a closed connection, and then so does the read
-	id, offered, err := d.hello()
+	id, _, err := d.hello()
 	if err != nil {
 		return err
 	}
 
-	chosen := min(offered, version)
-	hash, err := newBlockHash(id, chosen)
+	hash, err := newBlockHash(id)
 	if err != nil {
 		return err
 	}
@@ -189,7 +188,7 @@ func (s *server) greet(p *peer, d *decoder) error {
 	if !same {
 		return fmt.Errorf("%w: the connections belong to different links", ErrProtocol)
 	}
-	if _, err := p.conn.Write(hello(id, chosen)); err != nil {
+	if _, err := p.conn.Write(hello(id, version)); err != nil {
 		return err
 	}
 	return p.conn.SetDeadline(time.Time{})

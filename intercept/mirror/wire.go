@@ -18,9 +18,6 @@ const (
 	magic   = "WEIRMIRR"
 	version = 3
 
-	versionWithRead      = 2
-	versionWithKeyedHash = 3
-
 	headerBytes = 40
 	payloadMax  = 1 << 20 // bytes; also the longest range of one write or hash request
 	pathMax     = 4096    // bytes
@@ -174,11 +171,14 @@ func hello(linkID uint64, version int64) []byte {
 }
 
 // hello reads the first message of a connection, and returns the link's ID and the protocol version
-// in it.
+// in it. It refuses an older version.
 func (d *decoder) hello() (linkID uint64, offered int64, err error) {
 	m, err := d.next()
-	if err == nil && (m.op != opHello || string(m.payload) != magic || m.off == 0) {
+	if err == nil && (m.op != opHello || string(m.payload) != magic) {
 		err = fmt.Errorf("%w: the connection does not begin with a greeting", ErrProtocol)
+	}
+	if err == nil && m.off < version {
+		err = fmt.Errorf("%w: the partner has version %d of the protocol, which is too old. Upgrade it", ErrProtocol, m.off)
 	}
 	return m.handle, m.off, err
 }

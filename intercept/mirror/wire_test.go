@@ -223,6 +223,7 @@ func TestInvalidMessages(t *testing.T) {
 		"negative offset":  {messages: append(open, message{op: opTruncate, handle: 1, off: -1})},
 		"overflowing end":  {messages: append(open, message{op: opPunch, handle: 1, off: math.MaxInt64, n: 1})},
 		"part of a block":  {messages: append(open, message{op: opHash, tag: 1, handle: 1, n: 1})},
+		"older version":    {first: hello(1, version-1), messages: session},
 		"a valid sequence": {messages: session},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -35,8 +35,7 @@ type Report struct {
 
 	Policies []Policy `json:"policies,omitempty"` // the gateway's default, and the groups that differ from it
 
-	ClockAheadSeconds int64  `json:"-"` // how far its clock is ahead of the leader's; not stored
-	Level             uint32 `json:"-"` // the feature level that it supports for good; not stored
+	ClockAheadSeconds int64 `json:"-"` // how far its clock is ahead of the leader's; not stored
 }
 
 // Policy is the protection that a gateway expects for a group. The cluster only stores and relays
@@ -118,14 +117,6 @@ type Call struct {
 	Stamp   int64         `json:"stamp"` // identifies the call and increases with each one; 0 if no call is known
 	Age     time.Duration `json:"age"`
 	Report  *Report       `json:"report,omitempty"` // immutable; nil if the call had no report
-}
-
-// Level returns the feature level that the gateway has reported, or 0.
-func (c Call) Level() uint32 {
-	if c.Report == nil {
-		return 0
-	}
-	return c.Report.Level
 }
 
 // Contact is the state of a gateway, with the call from which it was derived.

@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -39,9 +37,6 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 	if need := consensus.View(ms.raft, (*meta.State).Level); r.GetLevel() < need { // it would count toward the majority but could not apply the log
 		return nil, fmt.Errorf("%w: node %s asks to join, but does not support metadata level %d", rpc.ErrTooOld, node.Name, need)
 	}
-	if err := ms.checkRelease(ctx, node); err != nil {
-		return nil, err
-	}
 	if err := ms.registrar.Replacing(ctx, node, port.Caller(ctx).Key); err != nil {
 		return nil, err
 	}
@@ -55,29 +50,6 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 	ms.log.Info("node admitted", "name", node.Name, "id", node.ID, "address", node.Address)
 	cluster := ms.raft.Cluster()
 	return &rpc.JoinReply{Cluster: cluster.UUID[:]}, nil
-}
-
-// releaseTimeout limits the call that finds out a new node's release.
-const releaseTimeout = 3 * time.Second
-
-// checkRelease refuses a new node that is too old. Only a call to a node that has sent no greeting
-// shows that.
-func (ms *Membership) checkRelease(ctx context.Context, node meta.Node) error {
-	if release.Greeted(ctx) {
-		return nil
-	}
-
-	cc, err := ms.reports.peers.To(node.Address)
-	if err != nil {
-		return err
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
-	defer cancel()
-	if _, err := rpc.NewClusterClient(cc).Lead(ctx, &rpc.LeadRequest{}); errors.Is(err, release.ErrIncompatible) {
-		return err
-	}
-	return nil
 }
 
 // Remove implements rpc.ProviderServer.
@@ -184,9 +156,6 @@ func (ms *Membership) Placement(ctx context.Context, _ *rpc.PlacementRequest) (*
 func (ms *Membership) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*rpc.AutopilotReply, error) {
 	if set := r.GetSet(); set != nil {
 		if err := ms.raft.RequireLeader(ctx); err != nil {
-			return nil, err
-		}
-		if err := ms.levels.RequireLevel(ctx, levelTokens); err != nil {
 			return nil, err
 		}
 

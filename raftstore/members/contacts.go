@@ -52,7 +52,6 @@ type (
 		GetLeaving() bool
 		GetComplete() bool
 		GetClockAheadSeconds() int64
-		GetLevel() uint32
 	}
 	groupPolicy interface {
 		GetGroup() []byte
@@ -123,7 +122,6 @@ func ToGatewayReport[G groupReport, P groupPolicy](m gatewayReport, more []G, po
 		Complete: m.GetComplete(),
 
 		ClockAheadSeconds: m.GetClockAheadSeconds(),
-		Level:             m.GetLevel(),
 	}
 
 	for _, g := range more {
@@ -146,7 +144,6 @@ func FromCalls(calls []contact.Call) []*peer.GatewayCall {
 			m.Group, m.LagMs, m.Moved, m.Leaving = r.Group[:], r.Lag.Milliseconds(), r.Moved, r.Leaving
 			m.Complete = r.Complete
 			m.ClockAheadSeconds = r.ClockAheadSeconds
-			m.Level = r.Level
 			for _, g := range r.More {
 				m.More = append(m.More, &peer.CallGroup{Group: g.Group[:], LagMs: g.Lag.Milliseconds(), Moved: g.Moved})
 			}

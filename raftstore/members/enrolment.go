@@ -35,7 +35,6 @@ type Enrolment struct {
 	admission *Admission
 	registrar *registrar
 	reports   *Reports
-	levels    *Levels
 	log       *slog.Logger
 
 	wg sync.WaitGroup // goroutines that serve new machines and renewals
@@ -73,9 +72,6 @@ func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.En
 		return nil, err
 	}
 	if err := e.raft.RequireLeader(ctx); err != nil {
-		return nil, err
-	}
-	if err := e.levels.RequireLevel(ctx, levelTokens); err != nil {
 		return nil, err
 	}
 

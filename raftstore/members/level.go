@@ -13,30 +13,17 @@ import (
 )
 
 // Feature levels of the metadata. A level determines which commands a node can apply. A node stops
-// at an unknown command, so the leader proposes the commands of a level only when all reachable
-// members support it.
+// at an unknown command, so the leader proposes the commands of a level only when all members
+// support it. Package meta has the higher levels.
 const (
-	levelTokens    = 1 // tokens and the autopilot
-	LevelObjects   = 2 // objects in a bucket
-	LevelQuotas    = 3 // quotas of groups
-	LevelEncrypted = 4 // encrypted objects
-	LevelLocks     = 5 // locks, per-minute retention, time shifts, certificate rights; enabled by meta.Upgrade
+	LevelLocks = 5 // locks, per-minute retention, time shifts, certificate rights; enabled by meta.Upgrade
 
 	Level = meta.LevelKeyed // the level of this build
 
 	// automaticLevel is the highest level that the leader enables as soon as the members support it.
-	// It is that of the previous release, to which a cluster can go back until it has a leaf key.
+	// The next one comes with the leaf key.
 	automaticLevel = meta.LevelJournal
 )
-
-// ReportedLevel returns the level that a daemon of this build reports. mayGoBack says that it may
-// still return to the previous release by itself, as an appliance on trial does.
-func ReportedLevel(mayGoBack bool) uint32 {
-	if mayGoBack {
-		return automaticLevel
-	}
-	return Level
-}
 
 // OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.
 const OldKeepLast = 24
@@ -48,17 +35,6 @@ type Levels struct {
 	reports     *Reports
 	keepLastSet bool
 	newLeafKey  leaf.Key // proposed if the cluster has no key
-}
-
-// RequireLevel returns rpc.ErrTooOld if a member has reported a level below want.
-func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
-	l.reports.collectIfMissing(ctx)
-	for _, node := range l.raft.Nodes() {
-		if have, ok := l.reports.LevelOf(node.ID); ok && node.ID != l.raft.ID() && have < want {
-			return fmt.Errorf("%w: node %s supports metadata level %d, but level %d is required", rpc.ErrTooOld, node.Name, have, want)
-		}
-	}
-	return nil
 }
 
 // GroupFormat returns the highest wire format version that a gateway may send: the highest that

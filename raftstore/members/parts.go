@@ -111,7 +111,6 @@ func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.P
 		admission: p.Admission,
 		registrar: p.Registrar,
 		reports:   p.Reports,
-		levels:    p.Levels,
 		log:       log,
 	}
 

@@ -40,9 +40,6 @@ func (e *Enrolment) AddToken(ctx context.Context, r *rpc.AddTokenRequest) (*rpc.
 	if err := e.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := e.levels.RequireLevel(ctx, levelTokens); err != nil {
-		return nil, err
-	}
 
 	secret, err := enroll.NewToken(r.GetRole(), e.opt.AuthorityCertificate, e.raft.Addresses())
 	if err != nil {

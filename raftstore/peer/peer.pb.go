@@ -285,7 +285,6 @@ type GatewayCall struct {
 	More              []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
 	Complete          bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
 	ClockAheadSeconds int64                  `protobuf:"zigzag64,10,opt,name=clock_ahead_seconds,json=clockAheadSeconds,proto3" json:"clock_ahead_seconds,omitempty"`
-	Level             uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`
 	Policies          []*CallPolicy          `protobuf:"bytes,20,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -387,13 +386,6 @@ func (x *GatewayCall) GetComplete() bool {
 func (x *GatewayCall) GetClockAheadSeconds() int64 {
 	if x != nil {
 		return x.ClockAheadSeconds
-	}
-	return 0
-}
-
-func (x *GatewayCall) GetLevel() uint32 {
-	if x != nil {
-		return x.Level
 	}
 	return 0
 }
@@ -554,7 +546,7 @@ func (x *CallGroup) GetMoved() bool {
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*GatewayCall         `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
-	Only          []byte                 `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // report only on this group, and on nothing that the leader collects; release 0.8.0 ignores it
+	Only          []byte                 `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // report only on this group, and on nothing that the leader collects
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,7 +602,7 @@ type ReportReply struct {
 	PackBytes        uint64                 `protobuf:"varint,3,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	Groups           []*GroupReport         `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	Strays           [][]byte               `protobuf:"bytes,5,rep,name=strays,proto3" json:"strays,omitempty"`                            // packs that no point needs and that have been on the node for at least an hour
-	Level            uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`                             // the newest level of metadata commands that the node can apply; 0: its build predates levels
+	Level            uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`                             // the newest level of metadata commands that the node can apply
 	WireFormat       uint32                 `protobuf:"varint,7,opt,name=wire_format,json=wireFormat,proto3" json:"wire_format,omitempty"` // the highest wire format version that the node can decode; 0 means 1
 	DiskBytes        uint64                 `protobuf:"varint,10,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`   // size of the file system that holds the data directory; 0: unknown
 	FreeBytes        uint64                 `protobuf:"varint,11,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
@@ -1378,7 +1370,7 @@ const file_peer_proto_rawDesc = "" +
 	"pack_bytes\x18\x04 \x01(\rR\tpackBytes\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xec\x02\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xdc\x02\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1390,9 +1382,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
 	"\bcomplete\x18\t \x01(\bR\bcomplete\x12.\n" +
 	"\x13clock_ahead_seconds\x18\n" +
-	" \x01(\x12R\x11clockAheadSeconds\x12\x14\n" +
-	"\x05level\x18\v \x01(\rR\x05level\x12/\n" +
-	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpolicies\"\xae\x01\n" +
+	" \x01(\x12R\x11clockAheadSeconds\x12/\n" +
+	"\bpolicies\x18\x14 \x03(\v2\x13.weir.v1.CallPolicyR\bpoliciesJ\x04\b\v\x10\f\"\xae\x01\n" +
 	"\n" +
 	"CallPolicy\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12 \n" +

@@ -61,13 +61,12 @@ func (s *Source) colliding(ctx context.Context, c candidates, hash hashFunc) ([]
 		}
 	}
 
-	return s.in(confirmScheme()).unlikeBoth(ctx, keyed, c)
+	return s.in(confirmScheme()).unlike(ctx, keyed)
 }
 
-// unlikeBoth returns the blocks of keyed for which the provider reports neither that leaf nor the
-// one in unkeyed. A node of release 0.8.0 ignores the scheme, and reports the latter. Blocks that
-// the provider cannot read are found by bisection, and left out.
-func (s *Source) unlikeBoth(ctx context.Context, keyed, unkeyed candidates) (blocks []int64, _ error) {
+// unlike returns the blocks of keyed for which the provider reports another leaf. Blocks that the
+// provider cannot read are found by bisection, and left out.
+func (s *Source) unlike(ctx context.Context, keyed candidates) (blocks []int64, _ error) {
 	var want []leaf.Leaf
 	rest, err := s.narrow(ctx, keyed, Stored, confirmSpans)
 	if err == nil {
@@ -75,8 +74,7 @@ func (s *Source) unlikeBoth(ctx context.Context, keyed, unkeyed candidates) (blo
 	}
 
 	for i, l := range want {
-		j, _ := slices.BinarySearch(unkeyed.blocks, rest.blocks[i])
-		if l != rest.have[i] && l != unkeyed.have[j] {
+		if l != rest.have[i] {
 			blocks = append(blocks, rest.blocks[i])
 		}
 	}
@@ -89,7 +87,7 @@ func (s *Source) unlikeBoth(ctx context.Context, keyed, unkeyed candidates) (blo
 	}
 
 	for _, half := range rest.chunks((len(rest.blocks) + 1) / 2) {
-		found, err := s.unlikeBoth(ctx, half, unkeyed)
+		found, err := s.unlike(ctx, half)
 		if err != nil {
 			return nil, err
 		}

@@ -72,12 +72,3 @@ func TestLostBlockCannotBeConfirmed(t *testing.T) {
 		t.Errorf("the disk is not that of the point: %v", err)
 	}
 }
-
-// During an upgrade, a node that cannot hash with a key does not make equal blocks look different.
-func TestNodeWithoutSchemes(t *testing.T) {
-	disk := random(1, 2<<20)
-	s, _ := commit(&pointtest.Provider{Unkeyed: true}, disk, nil)
-	if d := must(s.Compare(t.Context(), disk, quiet)); !s.Equal(d) {
-		t.Errorf("%d bytes differ", d.Bytes())
-	}
-}

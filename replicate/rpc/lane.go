@@ -92,7 +92,7 @@ func (l *lane) open(conf *tls.Config, interceptors ...grpc.UnaryClientIntercepto
 	l.cc, err = grpc.NewClient("passthrough:///"+l.addr,
 		grpc.WithTransportCredentials(laneCredentials{credentials.NewTLS(conf), l}),
 		grpc.WithContextDialer(l.openSocket), grpc.WithNoProxy(),
-		grpc.WithUnaryInterceptor((&nodeRelease{node: "the node at " + l.addr}).intercept),
+		grpc.WithUnaryInterceptor(nodeRelease("the node at "+l.addr).intercept),
 		grpc.WithChainUnaryInterceptor(interceptors...),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(Codec()),

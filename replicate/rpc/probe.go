@@ -182,5 +182,3 @@ func (c *Client) probeNode(ctx context.Context, addr string) (*LeadReply, error)
 
 	return NewClusterClient(cc).Lead(ctx, &LeadRequest{})
 }
-
-func unimplemented(err error) bool { return status.Code(err) == codes.Unimplemented }

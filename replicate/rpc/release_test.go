@@ -9,25 +9,22 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/weirstor/weir/target/release"
 )
 
-// otherRelease is a node of another release. It counts its calls.
+// otherRelease is a node of another release. It counts the nodes that join it.
 type otherRelease struct {
 	UnimplementedProviderServer
-	UnimplementedJournalServer
-	greeting              string
-	hasEndSearch          atomic.Bool
-	points, joins, probes atomic.Int32
+	UnimplementedClusterServer
+	greeting string
+	joins    atomic.Int32
 }
 
 func (n *otherRelease) Points(ctx context.Context, _ *PointsRequest) (*PointsReply, error) {
-	if n.points.Add(1); n.greeting == "" {
+	if n.greeting == "" {
 		return &PointsReply{}, nil
 	}
 	return &PointsReply{}, grpc.SetTrailer(ctx, metadata.Pairs(release.Header, n.greeting))
@@ -38,11 +35,8 @@ func (n *otherRelease) Join(context.Context, *JoinRequest) (*JoinReply, error) {
 	return &JoinReply{}, nil
 }
 
-func (n *otherRelease) EndSearch(context.Context, *JournalRequest) (*EndSearchReply, error) {
-	if n.probes.Add(1); !n.hasEndSearch.Load() {
-		return nil, status.Error(codes.Unimplemented, "unknown method")
-	}
-	return nil, ToStatus(ErrBadRequest)
+func (n *otherRelease) Lead(context.Context, *LeadRequest) (*LeadReply, error) {
+	return &LeadReply{}, nil
 }
 
 // serve starts the node, and returns its client.
@@ -55,7 +49,7 @@ func (n *otherRelease) serve(t *testing.T) ProviderClient {
 
 	s := grpc.NewServer(grpc.ForceServerCodecV2(Codec()), grpc.Creds(credentials.NewTLS(serverTLS)))
 	RegisterProviderServer(s, n)
-	RegisterJournalServer(s, n)
+	RegisterClusterServer(s, n)
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
 
@@ -71,6 +65,8 @@ func (n *otherRelease) start(t *testing.T) (call func() error) {
 	}
 }
 
+const upgradeFirst = "Upgrade it to " + release.OldestPeer + " first"
+
 func wantRefusal(t *testing.T, err error, step string) {
 	t.Helper()
 	if !errors.Is(err, release.ErrIncompatible) || !strings.Contains(err.Error(), step) {
@@ -78,44 +74,20 @@ func wantRefusal(t *testing.T, err error, step string) {
 	}
 }
 
-func TestOldNodeIsRefusedUntilItIsUpgraded(t *testing.T) {
-	node := new(otherRelease)
-	call := node.start(t)
-	for range 3 {
-		wantRefusal(t, call(), "Upgrade it to 0.8.0 first")
+func TestCallerChecksTheNodesRelease(t *testing.T) {
+	if err := (&otherRelease{greeting: release.Greeting}).start(t)(); err != nil {
+		t.Error(err)
 	}
-	if got := node.points.Load(); got != 1 {
-		t.Errorf("the old node got %d calls, want only the first", got)
-	}
-
-	node.hasEndSearch.Store(true)
-	node.probes.Store(0)
-	for range 3 {
-		if err := call(); err != nil {
-			t.Errorf("a node of release 0.8.0 is refused: %v", err)
-		}
-	}
-	if got := node.probes.Load(); got != 1 {
-		t.Errorf("%d probes, want 1", got)
-	}
+	wantRefusal(t, new(otherRelease).start(t)(), upgradeFirst)
+	wantRefusal(t, (&otherRelease{greeting: "99.0.0; oldest=98.0.0"}).start(t)(), "older program to 98.0.0")
 }
 
 func TestOldClusterIsNotJoined(t *testing.T) {
 	node := new(otherRelease)
 	_, err := node.serve(t).Join(t.Context(), &JoinRequest{})
-	if wantRefusal(t, err, "Upgrade it to 0.8.0 first"); node.joins.Load() > 0 {
+	if wantRefusal(t, err, upgradeFirst); node.joins.Load() > 0 {
 		t.Error("the old cluster has admitted the node")
 	}
-}
-
-func TestNodeWithAGreetingIsNotProbed(t *testing.T) {
-	same := &otherRelease{greeting: release.Greeting}
-	if err := same.start(t)(); err != nil || same.probes.Load() > 0 {
-		t.Errorf("%v after %d probes", err, same.probes.Load())
-	}
-
-	later := &otherRelease{greeting: "99.0.0; oldest=98.0.0"}
-	wantRefusal(t, later.start(t)(), "older program to 98.0.0")
 }
 
 func TestNodeRefusesACallerBeforeTheCall(t *testing.T) {
@@ -126,7 +98,7 @@ func TestNodeRefusesACallerBeforeTheCall(t *testing.T) {
 	}
 	defer cc.Close()
 
-	for greeting, step := range map[string]string{"0.7.0": "Upgrade it to 0.8.0", "99.0.0; oldest=98.0.0": "older program to 98.0.0"} {
+	for greeting, step := range map[string]string{"": upgradeFirst, "99.0.0; oldest=98.0.0": "older program to 98.0.0"} {
 		var trailer metadata.MD
 		ctx := metadata.AppendToOutgoingContext(t.Context(), release.Header, greeting)
 		_, err := NewProviderClient(cc).Points(ctx, &PointsRequest{}, grpc.Trailer(&trailer))

@@ -5,7 +5,6 @@
 // pass the peer's greeting to Check. A greeting also names the oldest release that its sender works
 // with, so the older side refuses a call that it might misunderstand before it executes the call.
 //
-// Release 0.8.0 and its predecessors send no greeting. A caller without one is therefore admitted,
-// as are users' own programs. The clients of the REST API and of the nodes find out once whether a
-// daemon without a greeting is older than 0.8.0.
+// A peer that sends no greeting is too old. Only the REST API admits a caller without one, unless it
+// is an agent, because users write their own programs for it.
 package release

@@ -1,7 +1,6 @@
 package release
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"strings"
@@ -16,9 +15,10 @@ const (
 	// Makefile name the same one.
 	Current = "0.10.0"
 	// OldestPeer is the oldest release that works together with this one during an upgrade.
-	OldestPeer = "0.8.0"
-	// FirstKeyed is the first release with keyed leaves. It is also the first that sends a greeting.
-	FirstKeyed = "0.9.0"
+	OldestPeer = "0.9.0"
+	// OldestReader is the oldest release that can open everything that this one stores. An appliance
+	// refuses to go back further. TestDowngrade goes back to it.
+	OldestReader = "0.9.0"
 
 	// Header is the name of the HTTP header, and of the gRPC metadata, that carries a greeting.
 	Header = "Weir-Release"
@@ -29,14 +29,15 @@ const (
 // ErrIncompatible means that one of two programs is too old for the other.
 var ErrIncompatible = errkind.Conflict.Errorf("the releases do not work together")
 
-// greetingForm also matches a version such as 0.8.0-1a2b3c4d+. Later releases may append more.
+// greetingForm also matches a version such as 0.9.0-1a2b3c4d+. Later releases may append more.
 var greetingForm = regexp.MustCompile(`^(\d{1,4}\.\d{1,4}\.\d{1,4})[^;]*(?:; oldest=(\d{1,4}\.\d{1,4}\.\d{1,4}))?`)
 
 // Check returns ErrIncompatible, with the upgrade step, unless this program works with a peer that
 // has sent the given greeting or version. peer names it in the message, as in "gateway gw1".
 func Check(peer, greeting string) error {
 	if greeting == "" {
-		return nil
+		return fmt.Errorf("%w: %s does not name its release, so it is too old for release %s. %s",
+			ErrIncompatible, peer, Current, upgradeStep("it", OldestPeer))
 	}
 
 	parts := greetingForm.FindStringSubmatch(greeting)
@@ -56,45 +57,13 @@ func Check(peer, greeting string) error {
 	return nil
 }
 
-// TooOld returns the refusal of a peer that does not say which release it runs, but is known to be
-// older than OldestPeer.
-func TooOld(peer string) error {
-	return fmt.Errorf("%w: %s runs a release before %s, which is too old for release %s. %s",
-		ErrIncompatible, peer, OldestPeer, Current, upgradeStep("it", OldestPeer))
-}
-
-// NotUpgraded says that the keyed leaves must wait for a daemon.
-func NotUpgraded(daemon string) string {
-	return daemon + " has not completed its upgrade to release " + FirstKeyed
-}
-
-// Unkeyed returns the refusal of a peer that has sent no greeting, once there are keyed leaves.
-func Unkeyed(peer string) error {
-	return fmt.Errorf("%w: %s runs a release before %s, which cannot read the keyed block hashes that are now in use. "+
-		"Upgrade it to %s or later", ErrIncompatible, peer, FirstKeyed, FirstKeyed)
-}
-
 func upgradeStep(older, needed string) string {
 	return "Upgrade " + older + " to " + needed + " first, or stop all daemons and upgrade them together"
 }
 
-// Compare orders two versions, such as 0.8.0-1a2b3c4d, by their releases.
+// Compare orders two versions, such as 0.9.0-1a2b3c4d, by their releases.
 func Compare(a, b string) int {
 	a, _, _ = strings.Cut(a, "-")
 	b, _, _ = strings.Cut(b, "-")
 	return version.Compare(version.Version{Version: a}, version.Version{Version: b})
-}
-
-type greetedKey struct{}
-
-// WithGreeting returns the context for a call whose caller has sent the given greeting, which may
-// be empty.
-func WithGreeting(ctx context.Context, greeting string) context.Context {
-	return context.WithValue(ctx, greetedKey{}, greeting != "")
-}
-
-// Greeted reports whether the caller has sent a greeting, and so runs release 0.9.0 or later.
-func Greeted(ctx context.Context) bool {
-	greeted, _ := ctx.Value(greetedKey{}).(bool)
-	return greeted
 }

@@ -8,12 +8,12 @@ import (
 
 func TestCheck(t *testing.T) {
 	for greeting, refusal := range map[string]string{
-		"":                               "",
+		"":                               "gateway gw1 does not name its release, so it is too old",
 		Greeting:                         "",
 		OldestPeer + "-1a2b3c4d+":        "",
 		"99.0.0; oldest=" + Current:      "",
 		"99.0.0; oldest=0.8.0; more=yes": "",
-		"0.7.0-1a2b3c4d":                 "gateway gw1 runs release 0.7.0, which is too old for release " + Current + ". Upgrade it to " + OldestPeer + " first",
+		"0.8.0-1a2b3c4d":                 "gateway gw1 runs release 0.8.0, which is too old for release " + Current + ". Upgrade it to " + OldestPeer + " first",
 		"99.0.0; oldest=98.0.0":          "for which release " + Current + " is too old. Upgrade the older program to 98.0.0 first",
 		"new\nline":                      `"new\nline", which is not a release`,
 	} {
@@ -28,7 +28,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestCompare(t *testing.T) {
-	for _, ordered := range [][2]string{{"0.3.0", "0.10.0"}, {"0.99.9-ffff", "1.0.0-aaaa"}, {"", "0.3.0"}} {
+	for _, ordered := range [][2]string{{"0.9.0-ffff", "0.10.0"}, {"0.99.9-ffff", "1.0.0-aaaa"}, {"", "0.3.0"}} {
 		if a, b := ordered[0], ordered[1]; Compare(a, b) >= 0 || Compare(b, a) <= 0 {
 			t.Errorf("%q is not before %q", a, b)
 		}

@@ -34,7 +34,7 @@
 //  10. Record the configuration keys: go test ./appliance/config -run ReleasedKeys -write-keys V
 //  11. Delete the files of steps 6 to 10 that belong to the release before V, and empty removedFromAPI.
 //  12. Set the next version in release.Current and in the Makefile, and start its section in CHANGELOG.md.
-//     Set release.OldestPeer and the result of daemon.OldestRelease to V. Add the released commit to docs/dev/formats/README.md,
+//     Set release.OldestPeer and release.OldestReader to V. Add the released commit to docs/dev/formats/README.md,
 //     and update the versions in docs/guide/upgrade.md and docs/guide/pair.md.
 //  13. Delete the code that exists only for the programs of the release before V. Keep the code that
 //     reads its data.

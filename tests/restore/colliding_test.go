@@ -84,41 +84,37 @@ func TestCollidingBlocks(t *testing.T) {
 	}
 }
 
-// The newest release misses a change. After the upgrade, the copy is repaired, and a restore to a
-// point of that release is not deceived.
+// A cluster of the newest release that lacks its leaf key misses a change of a VM without a local
+// copy. After the upgrade, the copy is repaired, and a restore to an unkeyed point is not deceived.
 //
 //weir:full-only
 func TestCollisionBeforeUpgrade(t *testing.T) {
-	for _, mode := range []string{api.LocalCopyFull, api.LocalCopyNone} {
-		t.Run(mode, func(t *testing.T) {
-			s := startSiteOf(t, releasetest.Binary(t))
-			s.protect(colliding(0))
-			s.keepCopy(mode)
-			s.change(colliding(1))
-			s.weir("snapshot", "create", "web-hda@missed")
-			if !s.exported(s.node, "missed").equal(colliding(0)) {
-				t.Fatal("the release was not deceived")
-			}
-
-			var err error
-			s.binary, err = harness.Build(t.Context())
-			s.must(err)
-			for _, d := range []**harness.Daemon{&s.node, &s.gateway} {
-				s.must((*d).Stop())
-				spec := (*d).Spec
-				spec.Binary = s.binary
-				*d = s.start(spec)
-			}
-
-			testenv.Until(t, "the volumes are converted", s.keyed)
-			testenv.Until(t, "the copy is repaired", func() bool {
-				_, err := s.try(s.gateway, "verify", "--group", "web")
-				return err == nil
-			})
-			if !s.exported(s.node, "latest").equal(colliding(1)) {
-				t.Error("the verification has accepted a wrong copy")
-			}
-			s.restoreAndCompare("good", colliding(0))
-		})
+	s := startSiteOf(t, releasetest.Binary(t), releasetest.WithoutLeafKey)
+	s.protect(colliding(0))
+	s.keepCopy(api.LocalCopyNone)
+	s.change(colliding(1))
+	s.weir("snapshot", "create", "web-hda@missed")
+	if !s.exported(s.node, "missed").equal(colliding(0)) {
+		t.Fatal("the release was not deceived")
 	}
+
+	var err error
+	s.binary, err = harness.Build(t.Context())
+	s.must(err)
+	for _, d := range []**harness.Daemon{&s.node, &s.gateway} {
+		s.must((*d).Stop())
+		spec := (*d).Spec
+		spec.Binary = s.binary
+		*d = s.start(spec)
+	}
+
+	testenv.Until(t, "the volumes are converted", s.keyed)
+	testenv.Until(t, "the copy is repaired", func() bool {
+		_, err := s.try(s.gateway, "verify", "--group", "web")
+		return err == nil
+	})
+	if !s.exported(s.node, "latest").equal(colliding(1)) {
+		t.Error("the verification has accepted a wrong copy")
+	}
+	s.restoreAndCompare("good", colliding(0))
 }

@@ -92,7 +92,8 @@ func startSite(t *testing.T) *site {
 	return startSiteOf(t, binary)
 }
 
-func startSiteOf(t *testing.T, binary string) *site {
+// startSiteOf starts a site with the given program. nodeEnv is added to the environment of the node.
+func startSiteOf(t *testing.T, binary string, nodeEnv ...string) *site {
 	s, node := &site{t: t, dir: t.TempDir(), binary: binary}, testenv.Address(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
@@ -107,7 +108,9 @@ func startSiteOf(t *testing.T, binary string) *site {
 	s.must(err)
 	s.address = proxy.Addr()
 	// The tests examine earlier points, so no rule may delete one.
-	s.node = s.start(s.spec("p1", "provider", "--listen", node, "--advertise", s.address, "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--serve-nbd", "127.0.0.1:0"))
+	spec := s.spec("p1", "provider", "--listen", node, "--advertise", s.address, "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--serve-nbd", "127.0.0.1:0")
+	spec.Env = append(spec.Env, nodeEnv...)
+	s.node = s.start(spec)
 	s.gateway = s.startGateway("gw")
 	return s
 }

@@ -81,7 +81,9 @@ func (m *server) roundAt(address string) error {
 	}
 
 	r, err := agent.BeginRound(ctx, "db", begin)
-	m.must(err)
+	if err != nil {
+		return err
+	}
 	for _, d := range m.disks {
 		m.must(agent.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: r.ID, Disk: d.name}, m.read(d.device), 0))
 	}
@@ -247,7 +249,7 @@ func storageSpansDisks(t *testing.T, l *lab) {
 	m.awaitRefusal(broken, node, "recovery", "check", plan)
 
 	if err := m.roundWithoutGreeting(); !errors.Is(err, api.ErrConflict) {
-		t.Fatalf("FALSE POINT: the partial round of an agent of an unknown release was not refused: %v", err)
+		t.Fatalf("FALSE POINT: the round of an agent without a greeting was not refused: %v", err)
 	}
 
 	m.addDisk("sdb", s.read(images[1]))

@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,8 +11,11 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/tests/harness"
-	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -25,7 +29,7 @@ type networkSite struct {
 }
 
 // newNetworkSite starts the node. It returns nil after it has run the test in a new network.
-func newNetworkSite(t *testing.T, binary string) *networkSite {
+func newNetworkSite(t *testing.T) *networkSite {
 	machines := []string{"other"}
 	network := harness.InHub(machines...)
 	if network == nil {
@@ -36,28 +40,23 @@ func newNetworkSite(t *testing.T, binary string) *networkSite {
 	}
 
 	s := &networkSite{t: t, ctx: testContext(t, 5*time.Minute), dir: t.TempDir(), net: network}
-	run(t, s.ctx, binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
-	s.node = s.start(binary, "p1", "provider", "--listen", "127.0.0.1:8481", "--bootstrap", "--serve-nbd", harness.HubAddress+":10810")
+	run(t, s.ctx, weirBinary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
+	s.node = s.start("p1", "provider", "--listen", "127.0.0.1:8481", "--bootstrap", "--serve-nbd", harness.HubAddress+":10810")
 	return s
 }
 
-func (s *networkSite) start(binary, name string, args ...string) *harness.Daemon {
+func (s *networkSite) start(name string, args ...string) *harness.Daemon {
 	return start(s.t, s.ctx, harness.Spec{
-		Binary: binary,
+		Binary: weirBinary,
 		Args:   append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0"),
 		Data:   filepath.Join(s.dir, name),
 		Log:    filepath.Join(s.dir, name+".log"),
 	})
 }
 
-func (s *networkSite) startGateway(binary, name, host string, flags ...string) *harness.Daemon {
+func (s *networkSite) startGateway(name, host string, flags ...string) *harness.Daemon {
 	args := []string{"gateway", "--providers", "127.0.0.1:8481", "--nbd", host + ":10809", "--iscsi", "off"}
-	return s.start(binary, name, append(args, flags...)...)
-}
-
-func (s *networkSite) restart(d *harness.Daemon, binary string, flags ...string) *harness.Daemon {
-	d.Spec.Binary = binary
-	return restartWith(s.t, s.ctx, d, flags...)
+	return s.start(name, append(args, flags...)...)
 }
 
 // attach attaches an export from the other computer, and returns the server's reason if it is refused.
@@ -100,27 +99,61 @@ func (s *networkSite) awaitAlert(d *harness.Daemon, subject, command string) {
 	})
 }
 
-// TestUpgradeKeepsOpenVolumes upgrades the node and then the gateway, goes back, and upgrades again.
-// Another computer can attach the volume, its snapshot and its clone at the node throughout.
+// restartUnconverted restarts a daemon without its note that the access rules are converted. Its
+// data then says what that of release 0.8.0 says: a volume without rules is open.
+func (s *networkSite) restartUnconverted(d *harness.Daemon, flags ...string) *harness.Daemon {
+	s.t.Helper()
+	if err := d.Stop(); err != nil {
+		s.t.Fatal(err)
+	}
+
+	var err error
+	if d == s.node {
+		err = os.Remove(filepath.Join(d.Data, "closes-clones"))
+	} else {
+		err = forgetClosesVolumes(recordfile.File(filepath.Join(d.Data, "gateway.json")))
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+
+	spec := d.Spec
+	spec.Args = append(slices.Clone(spec.Args), flags...)
+	return start(s.t, s.ctx, spec)
+}
+
+func forgetClosesVolumes(file recordfile.File) error {
+	object, err := file.Read()
+	if err != nil {
+		return err
+	}
+
+	var record group.GatewayFile
+	if err := file.Decode(object, &record); err != nil {
+		return err
+	}
+	record.ClosesVolumes = false
+	return file.Write(durable.On(vfs.OS{}), record)
+}
+
+// TestUpgradeKeepsOpenVolumes converts the access rules of a node and of a gateway. Another computer
+// can then attach the volume, its snapshot and its clone at the node, which had no rules.
 //
 //weir:extra
 //weir:no-race
 func TestUpgradeKeepsOpenVolumes(t *testing.T) {
-	old := releasetest.Binary(t)
-	s := newNetworkSite(t, old)
+	s := newNetworkSite(t)
 	if s == nil {
 		return
 	}
 
-	gateway := s.startGateway(old, "gw1", harness.HubAddress, "--volume", "web:4M")
+	gateway := s.startGateway("gw1", harness.HubAddress, "--volume", "web:4M")
 	weir(t, s.ctx, gateway, "snapshot", "create", "web@noon")
 	testenv.Eventually(t, "the node serves the snapshot", func() error {
 		_, err := s.node.Client.CreateClone(s.ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "test", Writable: true})
 		return err
 	})
-
-	// The way back stays open only while a daemon has not been upgraded.
-	weir(t, s.ctx, s.startGateway(old, "gw2", "127.0.0.1", "--volume", "other:4M"), "wait", "other")
+	s.expect(gateway, false, "web")
 
 	stillOpen := func() {
 		t.Helper()
@@ -128,28 +161,23 @@ func TestUpgradeKeepsOpenVolumes(t *testing.T) {
 		s.expect(s.node, true, "web@test")
 	}
 
-	s.node = s.restart(s.node, weirBinary)
-	weir(t, s.ctx, gateway, "volume", "access", "set", "web", "--sharing", "on")
-	stillOpen()
+	s.node = s.restartUnconverted(s.node)
+	s.expect(s.node, true, "web@test")
 	s.awaitAlert(s.node, "web@test", "weir volume access set web@test --host "+s.net.Address("other"))
 
-	// A volume that the first start of the new release creates has never been open.
+	// A volume that the converting start creates has never been open.
 	narrow := "weir volume access set web --host " + s.net.Address("other")
-	gateway = s.restart(gateway, weirBinary, "--volume", "fresh:4M")
+	gateway = s.restartUnconverted(gateway, "--volume", "fresh:4M")
 	stillOpen()
 	s.expect(gateway, false, "fresh")
 	s.awaitAlert(gateway, "web", narrow)
 
-	gateway = s.restart(gateway, weirBinary)
+	gateway = restartWith(t, s.ctx, gateway)
 	s.expect(gateway, false, "fresh")
 
-	// The old release opens the volume without rules, so the next upgrade must keep that one open too.
-	for _, binary := range []string{old, weirBinary} {
-		s.node = s.restart(s.node, binary)
-		gateway = s.restart(gateway, binary)
-		stillOpen()
-		s.expect(gateway, true, "fresh")
-	}
+	gateway = s.restartUnconverted(gateway)
+	stillOpen()
+	s.expect(gateway, true, "fresh")
 
 	s.awaitAlert(gateway, "web", narrow)
 	weir(t, s.ctx, gateway, strings.Fields(narrow)[1:]...)
@@ -164,20 +192,18 @@ func TestUpgradeKeepsOpenVolumes(t *testing.T) {
 }
 
 // A volume that only its gateway's own computer could reach stays closed at a gateway that listens on
-// the network, whichever release it comes from.
+// the network, whether or not its rules were converted.
 //
 //weir:extra
 //weir:no-race
 func TestAnotherGatewayWidensNoAccess(t *testing.T) {
-	old := releasetest.Binary(t)
-	s := newNetworkSite(t, weirBinary)
+	s := newNetworkSite(t)
 	if s == nil {
 		return
 	}
 
-	home := s.startGateway(old, "gw1", "127.0.0.1", "--volume", "upgraded/a:4M", "--volume", "old/b:4M")
-	weir(t, s.ctx, home, "wait", "b") // a new cluster refuses the old release if its first session is of this one
-	away := s.startGateway(weirBinary, "gw2", harness.HubAddress)
+	home := s.restartUnconverted(s.startGateway("gw1", "127.0.0.1", "--volume", "upgraded/a:4M"))
+	away := s.startGateway("gw2", harness.HubAddress)
 	move := func(group, volume, refusal string) {
 		t.Helper()
 		weir(t, s.ctx, home, "wait", volume)
@@ -199,14 +225,11 @@ func TestAnotherGatewayWidensNoAccess(t *testing.T) {
 		})
 	}
 
-	move("old", "b", "has no access rules")
-
-	home = s.startGateway(weirBinary, "gw1", "127.0.0.1")
 	weir(t, s.ctx, home, "group", "create", "new")
 	weir(t, s.ctx, home, "volume", "create", "new/c", "4M")
 	weir(t, s.ctx, home, "snapshot", "create", "a@noon") // the rules reach the node before the point
 	move("upgraded", "a", "cannot be attached from")
 
-	home = s.startGateway(weirBinary, "gw1", "127.0.0.1")
+	home = s.startGateway("gw1", "127.0.0.1")
 	move("new", "c", "has no access rules")
 }

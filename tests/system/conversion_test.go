@@ -108,16 +108,16 @@ func TestReleasedDataIsConverted(t *testing.T) {
 	}
 }
 
-// TestUpgradeRepairsCollision lets the newest release miss a write on the standby disk. After the
-// upgrade, the disk is repaired without a command, and a revert to an unkeyed point is not deceived.
+// TestUpgradeCreatesTheLeafKey upgrades a cluster of the newest release that lacks its leaf key. The
+// volume is converted, and a revert to an unkeyed point is not deceived by colliding blocks.
 //
 //weir:extra
 //weir:no-race
-func TestUpgradeRepairsCollision(t *testing.T) {
+func TestUpgradeCreatesTheLeafKey(t *testing.T) {
 	ctx, disk := testContext(t, 50*time.Minute), filepath.Join(t.TempDir(), "v.raw")
 	first, second := leaftest.Colliding(t)
 	spec := upSpec(t, "--volume", "v:4M")
-	spec.Binary = releasetest.Binary(t)
+	spec.Binary, spec.Env = releasetest.Binary(t), []string{releasetest.WithoutLeafKey}
 	d := start(t, ctx, spec)
 
 	weirOf := func(args ...string) {
@@ -139,13 +139,12 @@ func TestUpgradeRepairsCollision(t *testing.T) {
 	weirOf("disk", "add", "v", "raw", disk)
 	write(first, "first")
 	write(second, "second")
-	if err := d.Stop(); err != nil || !diskHas(first) {
-		t.Fatalf("the release was not deceived: %v", err)
+	if err := d.Stop(); err != nil || !checkpointsIn(t, spec.Data)[0].Hashings.Key().IsZero() {
+		t.Fatalf("the release did not stop without a leaf key: %v", err)
 	}
 
 	spec.Binary = weirBinary
 	d = start(t, ctx, spec)
-	testenv.Until(t, "the standby disk is repaired", func() bool { return diskHas(second) })
 	awaitConversion(t, spec.Data)
 	verified(t, ctx, d)
 

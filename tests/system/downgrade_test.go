@@ -1,26 +1,23 @@
 package system
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDowngrade upgrades all daemons but one node, and goes back to the newest release, as upgrade.md
-// describes. It then upgrades all of them, which ends the way back.
+// TestDowngrade upgrades all daemons, goes back to the newest release as upgrade.md describes, and
+// upgrades again.
 //
 //weir:extra
 func TestDowngrade(t *testing.T) {
@@ -31,17 +28,9 @@ func TestDowngrade(t *testing.T) {
 		wants(t, weir(t, s.ctx, daemon, "status"), "the data needs release "+version)
 	}
 
-	// The status comes from the leader, which may run either release.
-	const waits = "waits: node " + lastNode + " has not completed its upgrade"
-	for _, leader := range []string{nodeNames[0], lastNode} {
-		s.awaitLeader(leader)
-		s.awaitStatus(s.cluster.nodes[nodeNames[0]], waits)
-		s.awaitStatus(s.gateway, waits)
-	}
-
 	// The release must also start with the access rules as this build stores them at a node.
 	s.weir("volume", "access", "set", "a", "--host", "127.0.0.0/8")
-	for _, name := range nodeNames[:2] {
+	for _, name := range nodeNames {
 		testenv.Eventually(t, "the node has stored the access rules", func() error {
 			_, err := os.Stat(filepath.Join(s.cluster.nodes[name].Data, "access", "rules.json.backup"))
 			return err
@@ -49,50 +38,14 @@ func TestDowngrade(t *testing.T) {
 	}
 
 	s.stop()
-	s.startWith(old, old)
+	s.startWith(old)
 	s.expectSnapshots("released", "upgraded")
 	s.work("downgraded")
 
 	s.stop()
-	s.startWith(weirBinary, weirBinary)
-	for _, daemon := range []*harness.Daemon{s.gateway, s.cluster.nodes[nodeNames[0]]} {
-		s.awaitStatus(daemon, "the data needs release "+release.FirstKeyed)
-		testenv.Until(t, "all volumes are converted", func() bool {
-			status, err := daemon.Client.Status(s.ctx)
-			return err == nil && status.Conversion == nil
-		})
-	}
+	s.startWith(weirBinary)
 	s.work("again")
 	s.expectSnapshots("downgraded")
-}
-
-// lastNode is the node that is upgraded last.
-const lastNode = "p3"
-
-// awaitLeader makes a node the leader, and waits until the first node's status shows that.
-func (s *upgradedSite) awaitLeader(name string) {
-	first := s.cluster.nodes[nodeNames[0]]
-	testenv.Eventually(s.t, name+" is the leader", func() error {
-		status, err := first.Client.Status(s.ctx)
-		if err != nil {
-			return err
-		}
-		if status.Cluster != nil && status.Cluster.Leader == name {
-			return nil
-		}
-
-		_, err = first.Client.TransferLead(s.ctx, name)
-		return errors.Join(errors.New("the status names another leader"), err)
-	})
-}
-
-func (s *upgradedSite) awaitStatus(daemon *harness.Daemon, text string) {
-	testenv.Eventually(s.t, "the status says "+text, func() error {
-		if out := weir(s.t, s.ctx, daemon, "status"); !strings.Contains(out, text) {
-			return errors.New(out)
-		}
-		return nil
-	})
 }
 
 // upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have
@@ -112,7 +65,7 @@ type siteWrites struct {
 	vm     uint64
 }
 
-// startUpgradedSite uses a site with the binary old, and then with this build except at lastNode.
+// startUpgradedSite uses a site with the binary old, and then with this build.
 func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 8*time.Minute)
@@ -126,7 +79,7 @@ func startUpgradedSite(t *testing.T, old string) *upgradedSite {
 	s.work("released")
 
 	s.stop()
-	s.startWith(weirBinary, old)
+	s.startWith(weirBinary)
 	s.work("upgraded")
 	return s
 }
@@ -138,14 +91,11 @@ func (s *upgradedSite) stop() {
 	}
 }
 
-func (s *upgradedSite) startWith(binary, atLastNode string) {
+func (s *upgradedSite) startWith(binary string) {
 	s.write(1)
 	written := time.Now()
 	for name, node := range s.cluster.nodes {
 		node.Binary = binary
-		if name == lastNode {
-			node.Binary = atLastNode
-		}
 		s.cluster.nodes[name] = start(s.t, s.ctx, node.Spec)
 	}
 

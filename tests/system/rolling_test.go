@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/stamp"
@@ -68,11 +69,7 @@ func rollingUpgrade(t *testing.T, old, gateway string) {
 		}
 	})
 
-	want := uint32(meta.LevelKeyed)
-	if gateway == old {
-		want = meta.LevelJournal
-	}
-	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx, want) })
+	testenv.Eventually(t, "the cluster has the level of this build", func() error { return c.checkLevel(t, ctx, members.Level) })
 }
 
 // checkLevel returns nil if the cluster has enabled exactly the given feature level.

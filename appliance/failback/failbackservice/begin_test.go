@@ -66,12 +66,3 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 		}
 	}
 }
-
-func TestGatewayThatKnowsNoVolumesIsRefused(t *testing.T) {
-	for report, want := range map[string]error{`{"seen":"1"}`: rpc.ErrTooOld, `{"volumes":true}`: nil} {
-		_, err := readReport(&rpc.ExchangeFailbacksRequest{Gateway: "gw1", Report: []byte(report)})
-		if !errors.Is(err, want) || (err != nil && !strings.Contains(err.Error(), "Upgrade it to release 0.8.0")) {
-			t.Errorf("report %s: %v, want %v", report, err, want)
-		}
-	}
-}

@@ -212,15 +212,10 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 	return &rpc.ExchangeFailbacksReply{State: text, Moves: s.c.Plans.MovesOf(in.GetGateway())}, err
 }
 
-// readReport decodes a gateway's report. It refuses a gateway without Report.Volumes, which would
-// fail attached volumes back as if they were a VM.
+// readReport decodes a gateway's report.
 func readReport(in *rpc.ExchangeFailbacksRequest) (report failback.Report, _ error) {
 	if err := json.Unmarshal(in.GetReport(), &report); err != nil {
 		return report, fmt.Errorf("%w: the report of a failback: %w", rpc.ErrBadRequest, err)
-	}
-	if !report.Volumes {
-		return report, fmt.Errorf("%w: gateway %s cannot take part in a failback. Upgrade it to release 0.8.0 or later",
-			rpc.ErrTooOld, in.GetGateway())
 	}
 	return report, nil
 }

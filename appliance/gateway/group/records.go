@@ -35,8 +35,8 @@ type GatewayFile struct {
 
 	HasAccessRules bool `json:"has_access_rules,omitempty"` // tells lost access rules from rules that were never set
 
-	// ClosesVolumes means that a volume without access rules is closed. Release 0.8.0, in which such a
-	// volume is open, drops this field when it starts.
+	// ClosesVolumes means that a volume without access rules is closed. It is absent up to release
+	// 0.8.0, in which such a volume is open.
 	ClosesVolumes bool `json:"closes_volumes,omitempty"`
 
 	DeletedVolumes []string `json:"deleted_volumes,omitempty"` // names that the configuration still has, and that an operator has deleted

@@ -311,7 +311,7 @@ func NewSelfReport(groups *Set) *SelfReport {
 // Request returns the status request for the next poll, with the lag of each group.
 func (r *SelfReport) Request() *rpc.StatusRequest {
 	entries := r.groups.All()
-	m := &rpc.GatewayReport{Complete: r.groups.knowsAllGroups(), Level: r.level()}
+	m := &rpc.GatewayReport{Complete: r.groups.knowsAllGroups(), Level: members.Level}
 	if len(entries) > 0 {
 		m.Policies = r.groups.policies()
 	}
@@ -343,13 +343,6 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	}
 
 	return &rpc.StatusRequest{Gateway: m}
-}
-
-// level returns the feature level that both gateways of a pair support for good.
-func (r *SelfReport) level() uint32 {
-	proc := r.groups.Proc
-	partnerMay := proc.PartnerMayGoBack != nil && proc.PartnerMayGoBack()
-	return members.ReportedLevel(proc.MayGoBack() || partnerMay)
 }
 
 // ReportShutdown notifies the cluster if an operator has stopped the gateway. It must be the last

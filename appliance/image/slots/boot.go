@@ -23,9 +23,9 @@ type Boot struct {
 	Keys    func() ([]PublicKey, error)                     // returns the keys currently trusted to sign updates; nil: none
 	Run     func(ctx context.Context, args ...string) error // runs a program
 
-	// Oldest returns the oldest version that can open the data at present. A rollback or an update to
+	// Oldest is the oldest version that can open the data. A rollback or an update to
 	// an older one is refused. If it is nil, all can.
-	Oldest func() string
+	Oldest string
 }
 
 func (b *Boot) env() string                   { return filepath.Join(b.Dir, "weir/boot.env") }
@@ -125,11 +125,11 @@ func (b *Boot) CheckRollback(e Env) error {
 
 // checkOpensData refuses a version that would start without the volumes and the recovery points.
 func (b *Boot) checkOpensData(version string) error {
-	if b.Oldest == nil {
+	if b.Oldest == "" {
 		return nil
 	}
-	if oldest := b.Oldest(); Older(version, oldest) {
-		return errkind.Conflict.Errorf("version %s cannot open the data of this appliance; to go back, install the update file of version %s or later", version, oldest)
+	if Older(version, b.Oldest) {
+		return errkind.Conflict.Errorf("version %s cannot open the data of this appliance; to go back, install the update file of version %s or later", version, b.Oldest)
 	}
 	return nil
 }

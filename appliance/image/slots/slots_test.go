@@ -313,7 +313,7 @@ func FuzzPeek(f *testing.F) {
 // overrides, selects such a version.
 func TestVersionThatCannotOpenTheData(t *testing.T) {
 	b := newBoot(t, "weir.version=3")
-	b.Oldest = func() string { return "2" }
+	b.Oldest = "2"
 	before := Env{Current: "3", Previous: "1", Floor: "3"}
 	if err := b.setEnv(before); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 func TestOutageAdvice(t *testing.T) {
 	for advice, err := range map[string]error{
-		"upgrade the older daemon": release.TooOld("the node"),
+		"upgrade the older daemon": release.Check("the node", ""),
 		"check the provider nodes": errors.New("connection refused"),
 	} {
 		var c Client

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin"
@@ -46,14 +45,11 @@ type Process struct {
 	failed  chan error // receives the error of an essential component that has ended
 	pairing pairing
 
-	versionSettled atomic.Bool // see MayGoBack
-
 	// Set before the start, for a gateway that belongs or may come to belong to a pair:
-	Secondary        error           // on the secondary: the answer to the calls that only the primary serves; otherwise nil
-	ServiceAddress   netip.Addr      // as of the start; may be zero
-	BeforeReply      func()          // holds back replies to hosts while the partner may have taken over; may be nil
-	MayReplicate     <-chan struct{} // closed once the role can no longer be handed back to the partner; may be nil
-	PartnerMayGoBack func() bool     // like MayGoBack, for the partner; may be nil
+	Secondary      error           // on the secondary: the answer to the calls that only the primary serves; otherwise nil
+	ServiceAddress netip.Addr      // as of the start; may be zero
+	BeforeReply    func()          // holds back replies to hosts while the partner may have taken over; may be nil
+	MayReplicate   <-chan struct{} // closed once the role can no longer be handed back to the partner; may be nil
 
 	// Used only by the goroutine that starts and closes the role:
 	Closers Closers

@@ -45,7 +45,6 @@ func Options(cfg config.Config, version string, log *slog.Logger, event func(lev
 		Name:           name,
 		Version:        version,
 		Settings:       func() map[string]string { return settingDigests(cfg) },
-		IsKeyed:        func() bool { return daemon.IsKeyed(cfg.Data) },
 		Timeout:        time.Duration(cfg.Pair.Timeout),
 		ResyncRate:     int64(cfg.Pair.ResyncRate),
 		VerifyEvery:    time.Duration(cfg.ScrubEvery),

@@ -57,7 +57,7 @@ type Status struct {
 	Mirroring bool `json:"mirroring,omitzero"`  // accepts the mirror's data connections on this link
 	InSync    bool `json:"in_sync,omitzero"`    // became Paired on this link
 	Removing  bool `json:"removing,omitzero"`   // asks the secondary to yield, so that the pair can be removed
-	TakesBack bool `json:"takes_back,omitzero"` // always set, because release 0.8.0 hands the role back only then
+	TakesBack bool `json:"takes_back,omitzero"` // always set, as in release 0.9.0
 	Declined  bool `json:"declined,omitzero"`   // Defects comes from Decline, and not from a failed start
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/release"
 )
 
 // fixedWitness answers the votes of gateway gw with one ballot.
@@ -81,14 +80,5 @@ func TestVotesWithMirroredFiles(t *testing.T) {
 	must(t, certs.SaveMembers(durable.Files{}, data, []string{serve(t, fixedWitness{latest: held}, filepath.Join(data, "certs"))}))
 	if latest, err := c.Vote(t.Context(), vote.Ballot{Generation: 5, Copy: vote.Copy{2}}); err != nil || latest != held {
 		t.Errorf("%v, %v; want %v", latest, err, held)
-	}
-}
-
-func TestProviderOfAnEarlierRelease(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "certs")
-	c, err := Open([]string{serve(t, nil, dir)}, t.TempDir(), dir)
-	must(t, err)
-	if _, err := c.Latest(t.Context()); !errors.Is(err, release.ErrIncompatible) {
-		t.Errorf("%v, want %v", err, release.ErrIncompatible)
 	}
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/admin/api"
@@ -204,9 +202,6 @@ func (r *partReader) await(request *rpc.AnswerRequest) (*rpc.AnswerReply, error)
 		switch {
 		case r.ctx.Err() != nil:
 			return nil, r.ctx.Err()
-		case status.Code(err) == codes.Unimplemented:
-			return nil, api.Advise(fmt.Errorf("%w: the provider node is too old to read files for this gateway", api.ErrConflict),
-				"upgrade the nodes, or run the command at a node")
 		case err != nil || !reply.GetPending():
 			return reply, apierr.FromCluster(err)
 		}

@@ -128,7 +128,7 @@ func (m *machine) checkedWithKey(r *round, disk string) bool {
 	if m.path.LocalCopy() != intercept.FullCopy {
 		return r.schemes[disk].Keyed()
 	}
-	return r.volumes[disk].Scheme().Keyed() && !r.unkeyed.Load()
+	return r.volumes[disk].Scheme().Keyed()
 }
 
 // neglected returns the disks for which the protector has ignored a requested check or a lost
@@ -265,10 +265,6 @@ func (m *machine) Verify(ctx context.Context, volumes []*intercept.Volume, repor
 
 // PrepareCutover implements group.Protector.
 func (m *machine) PrepareCutover(ctx context.Context, report func(api.Progress)) error {
-	if err := m.checkAgentStops(); err != nil {
-		return err
-	}
-
 	err := m.compare(ctx, m.path.Volumes(), report)
 	m.mu.Lock()
 	m.prepared = err == nil

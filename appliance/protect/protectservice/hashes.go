@@ -22,12 +22,10 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 		return nil, err
 	}
 
-	if at.Keyed {
-		return m.hashesIn(ctx, r.hashKey.Scheme(), at, off, n)
+	if !at.Keyed {
+		return nil, fmt.Errorf("%w: hashes must be requested with keyed=true", api.ErrInvalid)
 	}
-
-	r.unkeyed.Store(true)
-	return m.hashesIn(ctx, leaf.Scheme{}, at, off, n)
+	return m.hashesIn(ctx, r.hashKey.Scheme(), at, off, n)
 }
 
 // localHashes implements protect.LocalTarget.LocalHashes.

@@ -24,15 +24,6 @@ func (p inProcess) LocalHashes(ctx context.Context, at api.RoundDiskName, off, n
 	return p.m.localHashes(ctx, at, off, n)
 }
 
-// keyless is the protect.Target of an agent of release 0.8.0.
-type keyless struct{ direct }
-
-func (k keyless) BeginRound(ctx context.Context, machine string, in api.RoundBegin) (api.Round, error) {
-	out, err := k.direct.BeginRound(ctx, machine, in)
-	out.HashKey = nil
-	return out, err
-}
-
 // collided returns a machine whose copy has missed the replacement of a block by a colliding one.
 // The copy is committed, and its group has a key.
 func (r *rig) collided() *blindSource {
@@ -91,24 +82,16 @@ func TestCollidingBlocks(t *testing.T) {
 		},
 		"check after the conversion": func(r *rig) {
 			s := r.collided()
-			stop := r.runAt(keyless{direct{m: r.machine}}, s)
-			r.expect(r.verify().Equal, "an old agent's hashes are not understood")
-			time.Sleep(2 * time.Minute) // the rotation is far from the block
-			stop()
-
 			r.convert()
 			r.run(s, false)
 			time.Sleep(2 * time.Minute)
 			r.equals(s)
 			r.expect(len(r.Suspect()) == 1, "the earlier points are not marked")
 		},
-		"old agent after the conversion": func(r *rig) {
-			s := r.collided()
-			r.convert()
-			r.runAt(keyless{direct{m: r.machine}}, s)
-			time.Sleep(2 * time.Minute)
-			have, _ := r.checks.Load().coverageOf(r.volume("a").ID().UUID, diskBytes)
-			r.expect(have.Next > 0 && !have.Keyed && !have.Urgent, "its checks count as keyed, or are not paced")
+		"request without a key": func(r *rig) {
+			at := diskIn(r.begun(), "a")
+			at.Keyed = false
+			r.fails(api.ErrInvalid, errorOf(r.hashes(r.t.Context(), at, 0, chunk)))
 		},
 		"no local copy": func(r *rig) {
 			s := r.collided()

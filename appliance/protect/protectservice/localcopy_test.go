@@ -8,7 +8,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/intercept/leaf"
 )
 
 func (r *rig) keep(mode string) error {
@@ -35,9 +34,11 @@ func TestLocalCopyIsEvictedAndRefilled(t *testing.T) {
 		r.restart()
 		time.Sleep(time.Second)
 		r.expect(r.describe().LocalCopy == api.LocalCopyRefilling, "the copy counts as full before a round has read it")
-		hashes, err := r.hashes(t.Context(), diskIn(r.begun(), "a"), 0, chunk)
+		at := diskIn(r.begun(), "a")
+		scheme := r.round.hashKey.Scheme()
+		hashes, err := r.hashes(t.Context(), at, 0, chunk)
 		r.must(err)
-		r.expect(hashes[0] != 0 && hashes[0] != protect.ChunkHash(leaf.Scheme{}, 0, filled(1, chunk)), "a comparison would not send the missing chunk")
+		r.expect(hashes[0] != 0 && hashes[0] != protect.ChunkHash(scheme, 0, filled(1, chunk)), "a comparison would not send the missing chunk")
 		r.expect(r.sealed(r.written("a", 1), api.RoundSeal{}).End == end, "the refill is replicated")
 		time.Sleep(time.Second)
 		r.expect(r.describe().LocalCopy == api.LocalCopyFull && r.content("a")[chunk-1] == 1, "the copy is not full")

@@ -57,7 +57,6 @@ type machine struct {
 	contact  time.Time     // the protector's latest call, or else the opening of the group
 	reported time.Time
 	report   api.ProtectorReport // the latest
-	outdated bool                // that report came from a release before 0.9.0
 	aborted  string              // why the latest round was aborted; empty after a seal
 	standby  error               // why a standby disk could not be added
 	invalid  error               // why the machine's latest definition was not stored

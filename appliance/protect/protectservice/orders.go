@@ -12,8 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/target/release"
-	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/target/stall"
 )
 
@@ -74,7 +72,6 @@ func (m *machine) receive(ctx context.Context, in api.ProtectorReport) (api.Prot
 	}
 
 	m.mu.Lock()
-	m.outdated = !release.Greeted(ctx)
 	checking := m.checkingStopLocked()
 	m.mu.Unlock()
 
@@ -319,10 +316,6 @@ func (m *machine) unlessRoundFailed(ctx context.Context, err error) error {
 
 // Quiesce implements group.Protector.
 func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
-	if err := m.checkAgentStops(); err != nil { // the agent may not have reported before PrepareCutover
-		return func() {}, err
-	}
-
 	q := &request{kind: lastRound, check: m.path.Volumes()}
 	m.mu.Lock()
 	if m.prepared {
@@ -341,17 +334,6 @@ func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
 	})
 
 	return resume, err
-}
-
-// checkAgentStops refuses the cutover of a server whose agent would let it continue to write.
-func (m *machine) checkAgentStops() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !m.outdated || m.stored.Load().Kind != api.SourceServer {
-		return nil
-	}
-	return api.WithAdvice(fmt.Errorf("%w: the agent of server %s is too old to stop the server's writes", api.ErrConflict, m.name),
-		api.Step("install release "+release.Current+" on the server, and run there", "weir protect server "+shell.Word(m.name)))
 }
 
 // CheckStopped implements group.Protector.

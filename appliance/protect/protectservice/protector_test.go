@@ -13,8 +13,8 @@ import (
 
 // direct is the protect.Target of one machine.
 type direct struct {
-	m   *machine
-	old bool // the checks and the key do not reach the protector, as if it were of release 0.3.0
+	m           *machine
+	skipsChecks bool // the protector ignores the checks
 }
 
 func (d direct) Report(ctx context.Context, _ string, in api.ProtectorReport) (api.ProtectorOrders, error) {
@@ -23,9 +23,8 @@ func (d direct) Report(ctx context.Context, _ string, in api.ProtectorReport) (a
 
 func (d direct) BeginRound(ctx context.Context, _ string, in api.RoundBegin) (api.Round, error) {
 	out, err := d.m.begin(ctx, new(fakeSystem), in)
-	if d.old {
+	if d.skipsChecks {
 		out.Checks = nil
-		out.HashKey = nil
 	}
 	return out, err
 }
@@ -136,7 +135,9 @@ func (s *blindSource) Release(context.Context) error {
 }
 
 // run starts the protector of s, and returns after its first round.
-func (r *rig) run(s *blindSource, old bool) (stop func()) { return r.runAt(direct{r.machine, old}, s) }
+func (r *rig) run(s *blindSource, skipsChecks bool) (stop func()) {
+	return r.runAt(direct{r.machine, skipsChecks}, s)
+}
 
 func (r *rig) runAt(target protect.Target, s *blindSource) (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())

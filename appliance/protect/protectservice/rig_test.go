@@ -233,7 +233,7 @@ func (r *rig) begun() api.Round {
 }
 
 func diskIn(round api.Round, disk string) api.RoundDiskName {
-	return api.RoundDiskName{Round: round.ID, Disk: disk}
+	return api.RoundDiskName{Round: round.ID, Disk: disk, Keyed: true}
 }
 
 func filled(b byte, n int) []byte { return bytes.Repeat([]byte{b}, n) }

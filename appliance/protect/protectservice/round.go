@@ -35,7 +35,6 @@ type round struct {
 
 	hashKey   leaf.Key               // of the chunk hashes, if the gateway has the content
 	schemes   map[string]leaf.Scheme // of the volumes when the round began, by disk
-	unkeyed   atomic.Bool            // the protector has asked for hashes without a key
 	refreshed sync.Once              // fetches the leaves that a piece of the conversion has made stale
 
 	firstChange sync.Once // opens the round in the write path

@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -280,6 +279,7 @@ func TestSince(t *testing.T) {
 				Round: r.begun().ID,
 				Disk:  "a",
 				Check: true,
+				Keyed: true,
 			}, 0, chunk)))
 			r.expect(r.begun().Disks[0].Since != "", "a check has cost a comparison")
 		},
@@ -366,12 +366,6 @@ func TestRequests(t *testing.T) {
 			p := r.describe()
 			r.expect(p.State == api.ProtectionShutOff && p.Reason == "it may have moved" && len(p.Problems()) == 0, "the machine is "+p.StateText())
 		},
-		"agent that cannot stop its server": func(r *rig) {
-			r.must(r.change(func(rec *record) { rec.Kind = api.SourceServer }))
-			r.must(errorOf(r.receive(r.t.Context(), api.ProtectorReport{}))) // without the greeting of its release
-			r.fails(api.ErrConflict, r.PrepareCutover(r.t.Context(), quiet))
-			r.fails(api.ErrConflict, errorOf(r.Quiesce(r.t.Context())))
-		},
 		"no protector": func(r *rig) { r.fails(api.ErrUnavailable, r.CatchUp(r.t.Context())) },
 	}.run(t, protected)
 }
@@ -395,8 +389,10 @@ func TestUnchangedData(t *testing.T) {
 			r.damage(1)
 			damaged := make([]byte, chunk)
 			r.expect(r.volume("a").Inspect(damaged, 0) != nil, "the volume is not damaged")
-			hashes, err := r.hashes(r.t.Context(), diskIn(r.begun(), "a"), 0, chunk)
-			r.expect(err == nil && hashes[0] != protect.ChunkHash(leaf.Scheme{}, 0, damaged), "a comparison can skip the damaged chunk")
+			at := diskIn(r.begun(), "a")
+			scheme := r.round.hashKey.Scheme()
+			hashes, err := r.hashes(r.t.Context(), at, 0, chunk)
+			r.expect(err == nil && hashes[0] != protect.ChunkHash(scheme, 0, damaged), "a comparison can skip the damaged chunk")
 			r.must(r.write(diskIn(r.begun(), "a"), damaged, 0)) // even what a failed read leaves in its buffer
 			r.expect(bytes.HasPrefix(r.content("a"), damaged), "the block was not replaced")
 		},

@@ -334,11 +334,8 @@ func (s *Service) ZeroRound(_ context.Context, at api.RoundDiskName, off, n int6
 }
 
 // SealRound implements protect.Target.
-func (s *Service) SealRound(ctx context.Context, name, round string, in api.RoundSeal) (api.SealedRound, error) {
+func (s *Service) SealRound(_ context.Context, name, round string, in api.RoundSeal) (api.SealedRound, error) {
 	m, err := s.find(name)
-	if err == nil {
-		err = m.refusePartialCopy(ctx, round)
-	}
 	if err != nil {
 		return api.SealedRound{}, err
 	}

@@ -83,7 +83,6 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Clones:            clones,
 		PlanMover:         s.PlanMover,
 		Queries:           s.Queries,
-		MayGoBack:         s.proc.MayGoBack,
 		Now:               s.proc.Clock.Now,
 		Logger:            s.proc.Log.With("component", "provider"),
 	}

@@ -568,14 +568,3 @@ func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) 
 	}
 	return err
 }
-
-// encrypted reports whether an object is encrypted. Nodes of older versions would treat such an
-// object as damaged.
-func (p *Bucket) encrypted(ctx context.Context, o meta.Object) (bool, error) {
-	n := uint32(storepack.FrameTypeBytes)
-	if o.Catalogue > o.Size || o.Size-o.Catalogue < n {
-		return false, fmt.Errorf("%w: object %s of %d bytes has no catalogue at %d", rpc.ErrBadRequest, o.ID, o.Size, o.Catalogue)
-	}
-	head, err := p.remote.Fetch(ctx, o.ID, o.Catalogue, n)
-	return err == nil && storepack.IsBound(head), err
-}

@@ -35,7 +35,6 @@ const (
 type Collector struct {
 	raft    *consensus.Server
 	reports *members.Reports
-	levels  *members.Levels
 	bucket  *Bucket // nil: no bucket is configured
 	fault   fault.Hook
 	log     *slog.Logger
@@ -43,8 +42,8 @@ type Collector struct {
 
 // NewCollector returns a Collector without a bucket, which refuses objects and deletes nothing.
 // Open gives it one.
-func NewCollector(raft *consensus.Server, reports *members.Reports, levels *members.Levels, hook fault.Hook, log *slog.Logger) *Collector {
-	return &Collector{raft: raft, reports: reports, levels: levels, fault: hook, log: log}
+func NewCollector(raft *consensus.Server, reports *members.Reports, hook fault.Hook, log *slog.Logger) *Collector {
+	return &Collector{raft: raft, reports: reports, fault: hook, log: log}
 }
 
 // Share implements peer.PeerServer. It registers an object after checking that it is in the
@@ -65,23 +64,9 @@ func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.Shar
 	if err != nil {
 		return nil, err
 	}
-	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
-		return nil, err
-	}
 
-	err = k.bucket.checkObject(ctx, id, o)
-	var encrypted bool
-	if err == nil {
-		encrypted, err = k.bucket.encrypted(ctx, o)
-	}
-	if err != nil {
+	if err := k.bucket.checkObject(ctx, id, o); err != nil {
 		return nil, fmt.Errorf("leader %s: %w", k.raft.Name(), err)
-	}
-
-	if encrypted {
-		if err := k.levels.RequireLevel(ctx, members.LevelEncrypted); err != nil {
-			return nil, err
-		}
 	}
 
 	made, err := k.raft.Propose(&meta.AddObject{Bucket: id, Object: o})
@@ -258,9 +243,6 @@ func (k *Collector) deleteOrphans(ctx context.Context) error {
 		return nil
 	})
 	if err != nil && !errors.Is(err, errListFull) || len(ban.IDs) == 0 {
-		return err
-	}
-	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return err
 	}
 

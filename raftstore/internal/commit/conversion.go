@@ -48,7 +48,7 @@ func (s *SessionService) AdmitConversion(ctx context.Context, r *rpc.AdmitConver
 	reply := &rpc.AdmitConversionReply{LeafKey: key.Bytes()}
 	switch {
 	case key.IsZero():
-		reply.Refusal = s.levels.LeafKeyObstacle()
+		reply.Refusal = consensus.View(s.raft, members.LeafKeyObstacle)
 	case r.GetBytes() > 0:
 		reply.Refusal = consensus.View(s.raft, func(st *meta.State) string {
 			g, _ := st.Group(id) // a group that was deleted meanwhile cannot commit the piece

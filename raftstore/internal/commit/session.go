@@ -68,7 +68,7 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.levels.BeforeSession(ctx, cmd.GatewayName); err != nil {
+	if err := s.levels.EnsureLeafKey(); err != nil { // so that new volumes need no conversion
 		return nil, err
 	}
 

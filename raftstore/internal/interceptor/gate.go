@@ -22,7 +22,6 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
-	"github.com/weirstor/weir/target/release"
 )
 
 const (
@@ -209,16 +208,6 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 		return nil, g.statusOf(err)
 	}
 	return reply, nil
-}
-
-// RefuseUnkeyed is the gRPC interceptor that refuses the daemons of earlier releases once the
-// cluster has a leaf key. It must run after the exchange of releases.
-func (g *Gate) RefuseUnkeyed(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	who := port.Caller(ctx)
-	if release.Greeted(ctx) || who.Role == rights.Operator || consensus.View(g.raft, (*meta.State).LeafKey).IsZero() {
-		return handle(ctx, req)
-	}
-	return nil, release.Unkeyed(who.Role + " " + who.Name)
 }
 
 // statusOf converts a call's error to a gRPC status. It also handles calls that end because the

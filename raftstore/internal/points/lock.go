@@ -120,9 +120,6 @@ func (s *LockService) SetQuota(ctx context.Context, r *rpc.SetQuotaRequest) (*rp
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.levels.RequireLevel(ctx, members.LevelQuotas); err != nil {
-		return nil, err
-	}
 
 	if days := lockDays(s.raft, group); days > 0 && r.GetBytes() > 0 {
 		_, err = s.SetLock(ctx, &rpc.SetLockRequest{Group: r.GetGroup(), Days: days, QuotaBytes: r.GetBytes()})

@@ -37,8 +37,7 @@ type ReporterOptions struct {
 	OrphanAge    time.Duration // how long a wire pack must be unreferenced before it is reported; default 1 h
 	KeepLastSet  bool          // the node's configuration sets the number of points to keep
 
-	Damages   func() []*rpc.Damage // returns the ranges that the node's last scrub could not repair
-	MayGoBack func() bool          // see members.ReportedLevel
+	Damages func() []*rpc.Damage // returns the ranges that the node's last scrub could not repair
 }
 
 // Reporter reports what this node stores, to the leader and to nodes that build a status. It also
@@ -67,7 +66,7 @@ func (rp *Reporter) Local(only ident.GroupID) *peer.ReportReply {
 		AppliedIndex: index,
 		Packs:        uint64(used.WirePacks + used.Packs),
 		PackBytes:    uint64(used.WirePackBytes + used.PackBytes),
-		Level:        members.ReportedLevel(rp.opt.MayGoBack()),
+		Level:        members.Level,
 		WireFormat:   members.FormatMax,
 		KeepLastSet:  rp.opt.KeepLastSet,
 	}

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -132,7 +131,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		return r, nil
 	}
 
-	r.LeafKeyObstacle = s.leafKeyObstacle(r.Nodes, reports)
+	r.LeafKeyObstacle = consensus.View(s.raft, members.LeafKeyObstacle)
 	if who.Role != rights.Gateway {
 		r.Hosts = consensus.View(s.raft, (*meta.State).HostRecords)
 	}
@@ -166,25 +165,6 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	}
 
 	return r, nil
-}
-
-// leafKeyObstacle is members.LeafKeyObstacle for the results of members.Reports.NodeStatus. It is
-// empty only if the cluster has its key.
-func (s *Service) leafKeyObstacle(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) string {
-	levels := func(node meta.Node) (uint32, bool) {
-		i := slices.IndexFunc(nodes, func(n *rpc.NodeStatus) bool { return n.GetId() == node.ID })
-		if i < 0 {
-			return 0, false
-		}
-		return reports[i].GetLevel(), reports[i] != nil
-	}
-
-	return consensus.View(s.raft, func(st *meta.State) string {
-		if !st.LeafKey().IsZero() {
-			return ""
-		}
-		return cmp.Or(members.LeafKeyObstacle(st, levels, s.contacts), "the leader has not created the key yet")
-	})
 }
 
 // recentNodeStatus is members.Reports.NodeStatus for callers that poll.

@@ -13,13 +13,8 @@ import (
 // can be decrypted only at its own offset in its own object.
 const TypeBound = 6
 
-// FrameTypeBytes is how much of a frame IsBound looks at.
-const FrameTypeBytes = 5
-
-// IsBound reports whether head is the start of a frame of type TypeBound.
-func IsBound(head []byte) bool {
-	return len(head) >= FrameTypeBytes && head[FrameTypeBytes-1] == TypeBound
-}
+// frameTypeBytes is the length of a frame up to and including its type.
+const frameTypeBytes = 5
 
 // Nonce is a random value that identifies an object. The encrypted frames of the object are bound
 // to it. The zero Nonce means unknown.

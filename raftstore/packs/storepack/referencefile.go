@@ -74,7 +74,7 @@ func (s *Store) ReadReferences(no uint32, length int64) (ReferenceFile, error) {
 // only for a frame that has the right checksum and cannot be decoded.
 func decodeReferences(no uint32, b []byte) (f ReferenceFile, valid int64, err error) {
 	for at := 0; at+pack.FrameHeadBytes <= len(b); {
-		if b[at+FrameTypeBytes-1] != TypeReference {
+		if b[at+frameTypeBytes-1] != TypeReference {
 			at++
 			continue
 		}

@@ -25,7 +25,6 @@ type Provider struct {
 	grpc.ClientConnInterface
 
 	Scheme   leaf.Scheme  // of the volumes in the next commits
-	Unkeyed  bool         // the node ignores the schemes of requests, as in release 0.8.0
 	Hashed   atomic.Int64 // blocks that were read for their leaves
 	Damaged  ranges.Set   // unreadable in every volume
 	Scrubbed bool         // Damaged is known
@@ -122,9 +121,6 @@ func (p *Provider) Leaves(_ context.Context, r *rpc.LeavesRequest) (*rpc.LeavesR
 	scheme, err := rpc.ToScheme(r.Scheme)
 	if err != nil {
 		return nil, err
-	}
-	if p.Unkeyed {
-		scheme = leaf.Scheme{}
 	}
 
 	reply, data := &rpc.LeavesReply{}, p.volume(r.Point, r.Volume)

@@ -51,6 +51,10 @@ func Binary(t *testing.T) string {
 	return binary
 }
 
+// WithoutLeafKey is an environment variable that keeps a node of release 0.9.0 from creating its
+// cluster's leaf key. The node takes itself for an appliance whose update is still on trial.
+const WithoutLeafKey = "WEIR_SYSTEM_SOCKET=/nonexistent"
+
 // buildLog logs the output of the go command as test progress.
 type buildLog struct{ t *testing.T }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/appliance/image/welcome"
 	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -108,17 +109,8 @@ func bootPartition() (*slots.Boot, error) {
 		Cmdline: string(cmdline),
 		Keys:    updateKeys,
 		Run:     service.Run,
-		Oldest:  oldestRelease,
+		Oldest:  release.OldestReader,
 	}, err
-}
-
-// oldestRelease returns the oldest release that can open the data of all configured roles.
-func oldestRelease() string {
-	var data []string
-	for _, r := range service.Configured() {
-		data = append(data, r.Data())
-	}
-	return appliance.OldestRelease(data...)
 }
 
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
