@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 
 	"github.com/digitalocean/go-libvirt"
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sys/unix"
-	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/setup/service"
@@ -52,50 +50,22 @@ func (r *report) images(ctx context.Context, conn *virt.Conn) {
 	}
 }
 
-func imagesOf(l *libvirt.Libvirt, d libvirt.Domain) (images []image, err error) {
-	var domain libvirtxml.Domain
-	text, err := l.DomainGetXMLDesc(d, libvirt.DomainXMLInactive)
+// imagesOf returns the local images of a VM, including its UEFI variables.
+func imagesOf(l *libvirt.Libvirt, d libvirt.Domain) (images []image, _ error) {
+	storage, err := virt.StorageOf(l, d)
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
 		return nil, nil
 	}
-	if err == nil {
-		err = domain.Unmarshal(text)
-	}
-	if err != nil || domain.Devices == nil {
-		return nil, err
-	}
 
-	for _, disk := range domain.Devices.Disks {
-		if disk.Device != "disk" || disk.Source == nil || disk.Driver == nil || disk.ReadOnly != nil {
-			continue
-		}
-		if path, failed := pathOf(l, disk.Source); failed != nil {
-			err = fmt.Errorf("VM %s: %w", d.Name, failed)
-		} else if path != "" {
-			images = append(images, image{d.Name, path, cmp.Or(disk.Driver.Type, "raw")})
+	for _, disk := range storage.Disks {
+		if disk.Path != "" {
+			images = append(images, image{d.Name, disk.Path, disk.Format})
 		}
 	}
-
-	if domain.OS != nil && domain.OS.NVRam != nil {
-		if _, err := os.Stat(domain.OS.NVRam.NVRam); !errors.Is(err, os.ErrNotExist) { // libvirt creates it at the first start
-			images = append(images, image{d.Name, domain.OS.NVRam.NVRam, "raw"})
-		}
+	if _, err := os.Stat(storage.Variables); !errors.Is(err, os.ErrNotExist) { // libvirt creates it at the first start
+		images = append(images, image{d.Name, storage.Variables, "raw"})
 	}
-
 	return images, err
-}
-
-// pathOf returns "" for a disk on the network.
-func pathOf(l *libvirt.Libvirt, source *libvirtxml.DomainDiskSource) (string, error) {
-	switch {
-	case source.File != nil:
-		return source.File.File, nil
-	case source.Block != nil:
-		return source.Block.Dev, nil
-	case source.Volume == nil:
-		return "", nil
-	}
-	return virt.VolumePath(l, source.Volume.Pool, source.Volume.Volume)
 }
 
 // mayWrite asks the kernel instead of opening the file, because udev scans a block device again

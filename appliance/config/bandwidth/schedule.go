@@ -38,34 +38,36 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%dbit", int64(r))
 }
 
-// ParseRate parses a rate such as 20Mbit, 1.5Gbit or 800kbit, with an optional "/s", or the word
-// "unlimited".
+// ParseRate parses a limit, which is a speed of at least RateMin or the word "unlimited".
 func ParseRate(s string) (Rate, error) {
-	low := strings.TrimSuffix(strings.ToLower(s), "/s")
-	if low == "unlimited" {
+	if strings.EqualFold(s, "unlimited") {
 		return Unlimited, nil
 	}
 
+	rate, ok := ParseSpeed(s)
+	if !ok {
+		return 0, fmt.Errorf("%w: %q is not a rate such as 20Mbit, 1.5Gbit, 800kbit or unlimited", ErrSchedule, s)
+	}
+	if rate < RateMin {
+		return 0, fmt.Errorf("%w: %s is below the smallest limit, %s", ErrSchedule, s, RateMin)
+	}
+	return rate, nil
+}
+
+// ParseSpeed parses a positive rate such as 20Mbit, 1.5Gbit or 800kbit, with an optional "/s".
+func ParseSpeed(s string) (_ Rate, ok bool) {
+	low := strings.TrimSuffix(strings.ToLower(s), "/s")
 	for _, u := range []struct {
 		suffix string
 		bits   float64
 	}{{"kbit", 1e3}, {"mbit", 1e6}, {"gbit", 1e9}, {"bit", 1}} {
-		number, ok := strings.CutSuffix(low, u.suffix)
-		if !ok {
-			continue
+		if number, found := strings.CutSuffix(low, u.suffix); found {
+			n, err := strconv.ParseFloat(number, 64)
+			bits := n * u.bits
+			return Rate(bits), err == nil && bits >= 1 && bits <= 1e15
 		}
-
-		n, err := strconv.ParseFloat(number, 64)
-		if err != nil || !(n > 0 && n*u.bits <= 1e15) {
-			break
-		}
-		if r := Rate(n * u.bits); r >= RateMin {
-			return r, nil
-		}
-		return 0, fmt.Errorf("%w: %s is below the smallest limit, %s", ErrSchedule, s, RateMin)
 	}
-
-	return 0, fmt.Errorf("%w: %q is not a rate such as 20Mbit, 1.5Gbit, 800kbit or unlimited", ErrSchedule, s)
+	return 0, false
 }
 
 // rule sets a rate for a time range on certain weekdays.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -39,6 +37,7 @@ type DiskOptions struct {
 	Watch       time.Duration // for which the writes to block devices are counted
 	Format      string        // of the images; "": detected
 	WithBacking bool          // accept an image that refers to other files
+	Libvirt     string        // URI of the daemon that has the VMs; "": the system's
 }
 
 // Forecast is what some disks need to come under Weir's protection. Sizes are in bytes.
@@ -103,9 +102,9 @@ type WriteBound struct {
 	SecondsMax float64 `json:"first_copy_max_seconds"` // 0 if the writes alone fill the link
 }
 
-// Disks samples the given files, block devices and NBD exports, which may be in use, and predicts
-// their first copy over each link. It writes to none of them.
-func Disks(ctx context.Context, sources, links []string, opt DiskOptions) (out Forecast, err error) {
+// Disks samples the given files, block devices, NBD exports and VMs, which may be in use, and
+// predicts their first copy over each link. It writes to none of them.
+func Disks(ctx context.Context, names, links []string, opt DiskOptions) (out Forecast, err error) {
 	speeds, err := parseLinks(links)
 	if err != nil {
 		return out, err
@@ -114,22 +113,27 @@ func Disks(ctx context.Context, sources, links []string, opt DiskOptions) (out F
 		return out, fmt.Errorf("%w: an epoch of %v, for %v; both must be positive", api.ErrInvalid, opt.Interval, opt.Watch)
 	}
 
+	sources, err := opt.locate(ctx, names)
+	if err != nil {
+		return out, err
+	}
+
 	var disks []importer.Source
 	var devices []uint64
 	for _, source := range sources {
-		disk, openErr := opt.open(ctx, source)
+		disk, openErr := source.open(ctx)
 		if openErr != nil {
 			return out, openErr
 		}
 		defer func() { err = errors.Join(err, disk.Close()) }()
 
-		device, counted := countedDevice(source)
+		device, counted := countedDevice(source.name)
 		if counted {
 			devices = append(devices, device)
 		}
 
 		disks = append(disks, disk)
-		out.Disks = append(out.Disks, Disk{Source: source, Size: disk.Size(), Watched: counted})
+		out.Disks = append(out.Disks, Disk{Source: source.name, Size: disk.Size(), Watched: counted})
 	}
 
 	// The writes are counted while the samples are read, so that the two times do not add up.
@@ -153,17 +157,6 @@ func Disks(ctx context.Context, sources, links []string, opt DiskOptions) (out F
 		out.addWrites(epochs, speeds, opt.Options)
 	}
 	return out, nil
-}
-
-func (opt DiskOptions) open(ctx context.Context, source string) (_ importer.Source, err error) {
-	if !strings.Contains(source, "://") {
-		if source, err = filepath.Abs(source); err != nil {
-			return nil, err
-		}
-	}
-
-	options := importer.Options{Format: opt.Format, Others: opt.WithBacking, InPlace: true, Verified: true, Sampling: true}
-	return options.Open(ctx, source)
 }
 
 // payloadRate returns the bytes of packs that the link carries in a second.

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/classify/trace"
@@ -13,26 +11,6 @@ import (
 
 // Link is a speed in bits per second.
 type Link float64
-
-// ParseLink reads 10mbit, 1.5gbit, 800kbit or 64000bit.
-func ParseLink(s string) (Link, error) {
-	for _, u := range []struct {
-		suffix string
-		bits   float64
-	}{{"kbit", 1e3}, {"mbit", 1e6}, {"gbit", 1e9}, {"bit", 1}} {
-		num, ok := strings.CutSuffix(strings.ToLower(s), u.suffix)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseFloat(num, 64)
-		if err != nil || !(n > 0 && n <= 1e6) {
-			break
-		}
-		return Link(n * u.bits), nil
-	}
-
-	return 0, fmt.Errorf("link %q: want a speed such as 10mbit, 1.5gbit or 800kbit", s)
-}
 
 // Options are the parameters of a simulation.
 type Options struct {

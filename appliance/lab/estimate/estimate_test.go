@@ -80,14 +80,15 @@ func TestParseLink(t *testing.T) {
 		"800kbit":  8e5,
 		"64000bit": 64000,
 		"2Gbit":    2e9,
+		"20Mbit/s": 2e7,
 	} {
-		if got, err := ParseLink(in); err != nil || got != want {
+		if got, err := parseLinks([]string{in}); err != nil || got[0] != want {
 			t.Errorf("%s: %v, %v", in, got, err)
 		}
 	}
 
-	for _, in := range []string{"", "10", "mbit", "-1mbit", "0mbit", "1e400mbit", "nanmbit", "10mb"} {
-		if got, err := ParseLink(in); err == nil {
+	for _, in := range []string{"", "10", "mbit", "-1mbit", "0mbit", "1e400mbit", "nanmbit", "10mb", "unlimited"} {
+		if got, err := parseLinks([]string{in}); err == nil {
 			t.Errorf("%q is read as %v", in, got)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/weirstor/weir/appliance/config/bandwidth"
 	"github.com/weirstor/weir/classify/trace"
 )
 
@@ -13,11 +14,11 @@ var ErrLink = errors.New("not a speed")
 
 func parseLinks(names []string) (links []Link, _ error) {
 	for _, name := range names {
-		link, err := ParseLink(name)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrLink, err)
+		rate, ok := bandwidth.ParseSpeed(name)
+		if !ok {
+			return nil, fmt.Errorf("link %q: %w such as 10mbit, 1.5gbit or 800kbit", name, ErrLink)
 		}
-		links = append(links, link)
+		links = append(links, Link(rate))
 	}
 	return links, nil
 }

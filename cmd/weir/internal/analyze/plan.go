@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +13,6 @@ import (
 	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
-	"github.com/weirstor/weir/target/shell"
 )
 
 // PlanCommand returns weir plan.
@@ -27,16 +24,18 @@ func PlanCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan DISK... --link SPEED,... | plan --trace FILE --link SPEED,...",
 		Short: "Estimate the first copy, the space and the lag at several link speeds",
-		Args:  checkDiskNames,
+		Args:  cobra.ArbitraryArgs,
 		Long: "Reads samples of the disks, and estimates the time of their first copy and the space at both sites. It needs no daemon,\n" +
-			"writes nothing, and takes less than a minute. A DISK is a block device, a disk image or an NBD URI, and may be in use.\n" +
-			"The command also counts the writes to block devices. It cannot see their content, so it takes them at their full size.\n\n" +
+			"writes nothing, and takes less than a minute. A DISK is a block device, a disk image, an NBD URI or the name of a VM,\n" +
+			"and may be in use. The command also counts the writes to block devices. It cannot see their content, so it takes them at\n" +
+			"their full size.\n\n" +
 			"With --trace, reads a trace from weir trace record, and estimates the lag: the age of an epoch's oldest write when the\n" +
 			"epoch is committed. A lagging gateway merges epochs and this estimate does not, so a link that is too slow looks worse\n" +
 			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged. FIRST COPY is the time to send\n" +
 			"the present content of all volumes while the hosts continue to write.\n\n" +
 			"For recovery plans, see weir recovery --help.",
 		Example: "  weir plan /dev/vg0/db /srv/export/shop.qcow2 --link 20mbit\n" +
+			"  weir plan web db mail --link 100mbit           # the disks of three VMs\n" +
 			"  weir plan /dev/vg0/db --link 20mbit --for 1h   # count the writes of a busy hour\n" +
 			"  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
 		RunE: func(c *cobra.Command, disks []string) error {
@@ -65,18 +64,8 @@ func PlanCommand() *cobra.Command {
 	f.DurationVar(&opt.Watch, "for", 30*time.Second, "how long to count the writes to block devices")
 	f.StringVar(&opt.Format, "format", "", "QEMU's name for the format of the images, such as raw or qcow2 (default: detected)")
 	f.BoolVar(&opt.WithBacking, "with-backing", false, "also read the files that an image refers to, such as a backing file")
+	f.StringVar(&opt.Libvirt, "libvirt", "", "`URI` of the libvirt daemon that has the VMs (default qemu:///system)")
 	return c
-}
-
-// checkDiskNames refuses a plain word that names no file, because it may be meant as the name of a
-// recovery plan.
-func checkDiskNames(_ *cobra.Command, disks []string) error {
-	for _, disk := range disks {
-		if _, err := os.Stat(disk); errors.Is(err, os.ErrNotExist) && !strings.Contains(disk, "/") {
-			return fmt.Errorf("there is no file or device %s", shell.Word(disk))
-		}
-	}
-	return nil
 }
 
 func planError(err error) error {
