@@ -51,6 +51,7 @@
 //	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
 //	link-speed  the time until the other site has a database's writes, new programs or random data, on five lines
 //	            from 20 to 1,000 Mbit/s, against QEMU's mirror as installed and with BBR; -out also rewrites the README's table
+//	site        the first copy of five Debian servers with weir protect vm --all, against the tuned mirror and restic's bytes
 //	way-back    an export, a large file, a revert, a restore and a failback of -seconds each, on four lines, and the work
 //	            with files at 80 ms, against what the line allows; -cell selects a line (needs root)
 //	demo        the bytes that each class sends in weir demo
@@ -62,9 +63,9 @@
 //	packaging   the bytes and speed of each sensitivity; -cell ext4 shows the effect of the index
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
 //
-// The jobs databases, migration, link-speed, replay and journal need root and the packages of
+// The jobs databases, migration, link-speed, site, replay and journal need root and the packages of
 // tests/bench/packages.txt, and keep their images in build/bench. A run of the first two lasts up
-// to three minutes by default, and databases runs each case once. For the first three, -cell is a
+// to three minutes by default, and databases runs each case once. For the first four, -cell is a
 // regular expression, and -out keeps the other rows of the same commit and processor.
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end

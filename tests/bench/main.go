@@ -48,7 +48,7 @@ func main() {
 	flag.IntVar(&o.scale, "scale", 50, "scale factor of the job pgbench; each unit is 15 MB of tables")
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "size in bytes of the write log with which a group is opened")
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync, of the volume of scattered-load, and of the VM's data in life")
-	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync, databases, migration and link-speed are kept for the next run")
+	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync, databases, migration, link-speed and site are kept for the next run")
 	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync, replay and scattered-load measure their resource use")
 	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs cells, first-sync, sustained and pgbench: stable or cached")
 	flag.Parse()
@@ -68,7 +68,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, replay, journal, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, link-speed, way-back, demo, class-paths, life, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, replay, journal, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, link-speed, site, way-back, demo, class-paths, life, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -105,6 +105,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			if err == nil && o.out != "" {
 				err = publishLinkSpeed(o.out, table)
 			}
+		case "site":
+			table, err = measureSite(ctx, o)
 		case "way-back":
 			table, err = measureWayBack(ctx, o)
 		case "journal":

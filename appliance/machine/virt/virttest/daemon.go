@@ -96,17 +96,33 @@ func Start(t testing.TB, settings ...string) *Daemon {
 func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	t.Helper()
 	testenv.Need(t, libvirtd, "virsh", "qemu-system-x86_64")
-	d := &Daemon{Dir: dir, URI: "qemu+unix:///session?socket=" + filepath.Join(dir, "libvirt", "libvirt-sock")}
-	config := filepath.Join(dir, "c", "libvirt")
-	must(t, os.MkdirAll(config, 0o700))
-	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte(qemuConfig+strings.Join(settings, "\n")+"\n"), 0o600))
+	d, stop, err := Launch(dir, settings...)
+	if err != nil {
+		testenv.Missing(t, "cannot start libvirtd, which as root needs a user namespace: %v", err)
+	}
 
-	// libvirt migrates VMs only between hosts with different UUIDs.
-	var host [16]byte
-	rand.Read(host[:])
-	must(t, os.WriteFile(filepath.Join(config, "libvirtd.conf"), fmt.Appendf(nil, "host_uuid = \"%x\"\n", host), 0o600))
+	t.Cleanup(func() {
+		stop()
+		if t.Failed() {
+			d.logFiles(t)
+		}
+	})
+	d.awaitStart(t)
+	return d
+}
+
+// Launch is StartIn for a program that is not a test. It does not wait until the daemon accepts
+// connections. stop kills the daemon and its guests.
+func Launch(dir string, settings ...string) (d *Daemon, stop func(), err error) {
+	d = &Daemon{Dir: dir, URI: "qemu+unix:///session?socket=" + filepath.Join(dir, "libvirt", "libvirt-sock")}
+	if err := d.writeConfig(settings); err != nil {
+		return nil, nil, err
+	}
+
 	log, err := os.Create(filepath.Join(dir, "libvirtd.log"))
-	must(t, err)
+	if err != nil {
+		return nil, nil, err
+	}
 	defer log.Close()
 
 	cmd := exec.Command("sh", "-c", supervisor, "sh", libvirtd)
@@ -118,23 +134,32 @@ func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	lifeline, err := cmd.StdinPipe()
-	must(t, err)
-
-	if err := cmd.Start(); err != nil {
-		testenv.Missing(t, "cannot start libvirtd, which as root needs a user namespace: %v", err)
+	if err != nil {
+		return nil, nil, err
 	}
 
-	t.Cleanup(func() {
+	d.supervisor = lifeline
+	stop = func() {
 		lifeline.Close()
 		cmd.Wait()
-		if t.Failed() {
-			d.logFiles(t)
-		}
-	})
+	}
+	return d, stop, cmd.Start()
+}
 
-	d.supervisor = lifeline
-	d.awaitStart(t)
-	return d
+func (d *Daemon) writeConfig(settings []string) error {
+	config := filepath.Join(d.Dir, "c", "libvirt")
+	if err := os.MkdirAll(config, 0o700); err != nil {
+		return err
+	}
+	qemu := qemuConfig + strings.Join(settings, "\n") + "\n"
+	if err := os.WriteFile(filepath.Join(config, "qemu.conf"), []byte(qemu), 0o600); err != nil {
+		return err
+	}
+
+	// libvirt migrates VMs only between hosts with different UUIDs.
+	var host [16]byte
+	rand.Read(host[:])
+	return os.WriteFile(filepath.Join(config, "libvirtd.conf"), fmt.Appendf(nil, "host_uuid = \"%x\"\n", host), 0o600)
 }
 
 // Restart kills the daemon and starts it again. Its guests keep running.
