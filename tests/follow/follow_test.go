@@ -205,6 +205,27 @@ func TestFailedOverSourceIsPaused(t *testing.T) {
 	s.awaitDomain(s.a, "running", "enable")
 }
 
+// TestMovedSourceIsPaused restarts the old host after a cutover, and then abandons the copy.
+//
+//weir:extra
+func TestMovedSourceIsPaused(t *testing.T) {
+	s := newSite(t)
+	s.a.Virsh(t, "autostart", "web")
+	s.checkStandby(s.a)
+	s.weir(s.a.gateway, "migrate", "start", "web", "--wait")
+	s.weir(s.a.gateway, "migrate", "cutover", "web")
+	s.awaitDomain(s.a, "paused", "disable")
+
+	s.must(s.a.gateway.Kill())
+	s.a.Virsh(t, "destroy", "web")
+	s.a.Virsh(t, "start", "web")
+	s.a.gateway = s.start(s.a.gateway.Spec)
+	s.awaitDomain(s.a, "paused", "disable")
+
+	s.weir(s.a.gateway, "group", "takeover", "web")
+	s.awaitDomain(s.a, "paused", "enable")
+}
+
 // TestAdoptionAtTheStandbySite fails over to an earlier point, on whose clone the VM then runs.
 //
 //weir:full-only

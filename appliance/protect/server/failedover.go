@@ -11,26 +11,25 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect"
-	"github.com/weirstor/weir/target/shell"
 )
 
 const (
 	failedOverHook = "/etc/weir-protect.d/failed-over"
+	systemctlPath  = "/bin/systemctl"
 	hookTimeout    = 5 * time.Minute
 )
 
-var errFailedOver = errors.New(api.Step("this server was failed over, and is running beside its copy; shut it down, or run", "weir protect server --remove"))
+var errFailedOver = errors.New("this server was failed over, so it is shut down; its disks are unchanged")
 
 // failoverWatch is the gateway and the source as the loop of rounds sees them. It keeps the agent
-// of a failed-over server installed and reporting, so that the alert lasts and the hook runs again
-// at each boot. The agent of a server that was cut over stays too, and powers it off at each boot.
+// of a server that lives elsewhere installed, so that the server is powered off again at each boot.
 type failoverWatch struct {
 	protect.Target
 	*source
 
 	failedOver atomic.Bool // in the latest orders
 	moved      atomic.Bool // likewise
-	hookDone   bool
+	stopping   bool        // the shutdown has been requested
 }
 
 // run is protect.Run for this server.
@@ -58,13 +57,23 @@ func (w *failoverWatch) Remove(ctx context.Context) error {
 	if !w.failedOver.Load() {
 		return w.source.Remove(ctx)
 	}
-	if w.hookDone {
+	if w.stopping {
 		return errFailedOver
 	}
-	w.log.Error(shell.OneLine(errFailedOver.Error()), "machine", w.Machine)
-	err := w.runHook(ctx)
-	w.hookDone = err == nil
-	return errors.Join(errFailedOver, err)
+	if !w.hasOwnDisk(w.host) {
+		return errors.New("this computer is the copy of a server that was failed over, so its agent sends no rounds")
+	}
+
+	// Unlike after a cutover, the disks may have the only copy of the last writes. The server
+	// therefore shuts down in order, even if the hook fails.
+	w.log.Error(errFailedOver.Error(), "machine", w.Machine)
+	hookErr := w.runHook(ctx)
+	err := exec.CommandContext(ctx, w.host.Path(systemctlPath), "poweroff").Run()
+	if err != nil {
+		err = fmt.Errorf("the shutdown has failed, and is tried again: %w", err)
+	}
+	w.stopping = err == nil
+	return errors.Join(hookErr, err, errFailedOver)
 }
 
 func (w *failoverWatch) runHook(ctx context.Context) error {
@@ -79,7 +88,7 @@ func (w *failoverWatch) runHook(ctx context.Context) error {
 	c := exec.CommandContext(ctx, path)
 	c.Env, c.Stdout, c.Stderr = append(os.Environ(), "WEIR_MACHINE="+w.Machine), os.Stderr, os.Stderr
 	if err := c.Run(); err != nil {
-		return fmt.Errorf("the hook %s has failed, and is run again: %w", failedOverHook, err)
+		return fmt.Errorf("the hook %s has failed: %w", failedOverHook, err)
 	}
 	return nil
 }

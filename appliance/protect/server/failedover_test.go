@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// promotedGateway reports a failover until the agent has reported its hook's success, and then
+// promotedGateway reports a failover until the agent has reported what it has done, and then
 // calls done.
 type promotedGateway struct {
 	protect.Target
@@ -22,7 +22,7 @@ type promotedGateway struct {
 }
 
 func (g promotedGateway) Report(ctx context.Context, _ string, in api.ProtectorReport) (api.ProtectorOrders, error) {
-	if strings.HasSuffix(in.Error, errFailedOver.Error()) {
+	if in.Error != "" {
 		g.done()
 	}
 	return api.ProtectorOrders{
@@ -32,17 +32,26 @@ func (g promotedGateway) Report(ctx context.Context, _ string, in api.ProtectorR
 	}, backoff.Sleep(ctx, 10*time.Millisecond)
 }
 
-func TestFailedOverServerRunsItsHook(t *testing.T) {
+// The server shuts down at each boot, even though its hook fails, until the failover is undone. Its
+// copy keeps running.
+func TestFailedOverServerShutsDown(t *testing.T) {
 	s := newFakeServer(t)
+	s.boot("1", "4")
+	disks, err := s.Disks()
+	s.must(err)
+
 	in := installation{Settings: Settings{Machine: "db"}}
+	in.Disks = []diskRef{{Name: "vda", Port: disks[0].Port}}
 	s.must(in.save(s.Host))
-	s.put("/", failedOverHook, `#!/bin/sh
-echo "$WEIR_MACHINE" >>"$0.log"; [ "$(wc -l <"$0.log")" -gt 1 ]`) // it fails at first
+	log := s.Path("/log")
+	s.put("/", failedOverHook, "#!/bin/sh\necho $WEIR_MACHINE >>"+log+"; exit 1", systemctlPath, "#!/bin/sh\necho $1 >>"+log)
 
 	for boot, want := range []struct {
+		slot       string
 		failedOver bool
-		runs       int
-	}{{true, 2}, {true, 3}, {false, 3}} {
+		shutdowns  int
+	}{{"4", true, 1}, {"4", true, 2}, {"5", true, 2}, {"4", false, 2}} {
+		s.boot("1", want.slot)
 		ctx, cancel := context.WithCancel(t.Context())
 		err := (&source{
 			installation: in,
@@ -51,10 +60,10 @@ echo "$WEIR_MACHINE" >>"$0.log"; [ "$(wc -l <"$0.log")" -gt 1 ]`) // it fails at
 		}).run(ctx, promotedGateway{failedOver: want.failedOver, done: cancel})
 
 		cancel()
-		runs, _ := os.ReadFile(s.Path(failedOverHook + ".log"))
+		runs, _ := os.ReadFile(log)
 		_, removed := os.Stat(s.Path(settingsFile))
-		if string(runs) != strings.Repeat("db\n", want.runs) || want.failedOver != (removed == nil) {
-			t.Errorf("boot %d ended with %v; the hook has logged %q; the settings: %v; want %+v", boot, err, runs, removed, want)
+		if string(runs) != strings.Repeat("db\npoweroff\n", want.shutdowns) || want.failedOver != (removed == nil) {
+			t.Errorf("boot %d ended with %v; the programs have logged %q; the settings: %v; want %+v", boot, err, runs, removed, want)
 		}
 	}
 }

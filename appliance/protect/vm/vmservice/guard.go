@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -12,15 +13,16 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// guard keeps the source VM of a failed-over machine from running beside its copy. It is stored, so
-// that it also works while the cluster is unreachable.
+// guard keeps the old VM of a machine that was failed over or moved from running beside its copy. It
+// is stored, so that it also works while the cluster is unreachable.
 type guard struct {
 	Group     ident.GroupID `json:"group"`
 	VM        vm.Config     `json:"vm"`
 	Autostart bool          `json:"autostart,omitempty"` // the guard has cleared the flag
-	Replaced  bool          `json:"replaced,omitempty"`  // the VM with this UUID was last found to be the failed-over copy itself
+	Replaced  bool          `json:"replaced,omitempty"`  // the VM with this UUID was last found to be the copy itself
 }
 
 // guardCallTimeout is how long a VM that should be paused keeps running while the cluster does not
@@ -36,7 +38,7 @@ func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 		if _, has := due[machine]; has || entry == nil {
 			continue
 		}
-		if seen, _, _ := s.groups.Cluster.LatestOf(entry.Current().ID); describe.AwayAfterFailover(seen.GetMachine()) && s.held(seen) == nil {
+		if seen, _, _ := s.groups.Cluster.LatestOf(entry.Current().ID); seen.GetMachine().GetLive() != nil && s.held(seen) == nil {
 			due[machine] = guard{Group: entry.Current().ID, VM: p.Config}
 		}
 	}
@@ -52,7 +54,7 @@ func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 	for machine, g := range due {
 		state, err := s.keepGuard(ctx, machine, g)
 		if err != nil && ctx.Err() == nil {
-			s.proc.Log.Warn("cannot keep the source of a failed-over machine from running; retrying", "machine", machine, "err", err)
+			s.proc.Log.Warn("cannot keep the old VM of a machine from running; retrying", "machine", machine, "err", err)
 		}
 		states[machine] = state
 	}
@@ -77,10 +79,10 @@ func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.Ru
 	}
 
 	switch {
-	case errors.Is(unknown, api.ErrNotFound), unknown == nil && (m.GetLive() == nil || !has && !describe.AwayAfterFailover(m)):
+	case errors.Is(unknown, api.ErrNotFound), unknown == nil && m.GetLive() == nil:
 		return vm.InTransit, s.endGuard(ctx, machine, m.GetHome().GetGateway() == s.proc.CertName)
 	case unknown == nil:
-		g.Replaced = isLiveCopy(m, s.proc.CertName, d.Disks)
+		g.Replaced = isLiveCopy(m, s.proc.CertName, d.Disks) || mayBeCutoverClone(m, d.Disks)
 	case !has || s.overruled(machine):
 		return d.State, nil
 	}
@@ -90,7 +92,8 @@ func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.Ru
 		notPaused = vm.Pause(ctx, g.VM)
 		if notPaused == nil {
 			d.State = vm.Paused
-			s.proc.EventsOf(machine)("error", "machine.source_paused", "machine "+machine+" was failed over, so its VM on this host was paused; its disks are unchanged")
+			s.proc.EventsOf(machine)("error", "machine.source_paused",
+				"machine "+machine+" lives at the standby site, so its VM on this host was paused; its disks are unchanged")
 		}
 	}
 
@@ -106,6 +109,16 @@ func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.Ru
 		err = vm.SetAutostart(ctx, g.VM, false)
 	}
 	return d.State, errors.Join(notPaused, err)
+}
+
+// mayBeCutoverClone reports whether a VM may run on the clone of an instant cutover, whose place the
+// cluster does not know. Such a VM has none of the machine's former disks.
+func mayBeCutoverClone(m *rpc.MachineRecord, disks []vm.Location) bool {
+	live, former := m.GetLive(), m.GetHome().GetDisks()
+	isFormer := func(d vm.Location) bool {
+		return slices.ContainsFunc(former, func(h *rpc.MachineDisk) bool { return h.GetPath() == d.Source })
+	}
+	return live.GetCutover() && len(live.GetDisks()) == 0 && len(former) > 0 && len(disks) > 0 && !slices.ContainsFunc(disks, isFormer)
 }
 
 // overruled reports whether an operator has taken a machine's group back, which is possible without

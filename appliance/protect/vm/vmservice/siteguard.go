@@ -16,15 +16,15 @@ import (
 )
 
 // forbidden returns why the VM of a machine must not run on the host of a gateway that may share
-// its disks with the machine's home, or "". The home gateway has a guard of its own after a
-// failover, and a restore guards the definition on its own host.
+// its disks with the machine's home, or "". The home gateway has a guard of its own, and a restore
+// guards the definition on its own host.
 func forbidden(m *rpc.MachineRecord, holder, self string) string {
 	switch home, writer := m.GetHome().GetGateway(), describe.Writer(m); {
 	case m.GetKind() != api.SourceVM || isClone(m, home, self):
 	case writer != "" && writer != self:
 		return describe.HalfWritten(m)
-	case describe.AwayAfterFailover(m) && home != self && holder != self:
-		return "machine " + m.GetName() + " was failed over"
+	case m.GetLive() != nil && home != self && holder != self:
+		return "machine " + m.GetName() + " lives at the standby site"
 	}
 	return ""
 }
