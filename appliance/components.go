@@ -150,7 +150,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, s.frontends, nodeGate)
 	s.plans = planservice.New(p, planservice.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
-	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
+	s.planMover = migration.NewPlanMover(s.migrations)
 
 	s.failbacks = failbackservice.New(failbackservice.Components{
 		Proc:         p,

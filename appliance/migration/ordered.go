@@ -17,22 +17,16 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Hosts tells which host has attached a volume, or "" if none has.
-type Hosts interface {
-	AttachedTo(export string) string
-}
-
 // PlanMover runs the cutovers that a node orders from this gateway in a planned move.
 type PlanMover struct {
 	migrations *Migrator
-	hosts      Hosts
 	running    sync.Map    // the keys are the plans whose cutovers are running
 	announced  chan string // the plans for Serve
 }
 
 // NewPlanMover returns a PlanMover that runs no cutover until Serve.
-func NewPlanMover(migrations *Migrator, hosts Hosts) *PlanMover {
-	return &PlanMover{migrations: migrations, hosts: hosts, announced: make(chan string, 64)}
+func NewPlanMover(migrations *Migrator) *PlanMover {
+	return &PlanMover{migrations: migrations, announced: make(chan string, 64)}
 }
 
 // CutoverPlan implements admin.PlanCutovers at a gateway, which starts no move.
@@ -110,7 +104,7 @@ func (s *PlanMover) cutOverGroup(ctx context.Context, x *migration, c *planmove.
 		if c.Interrupted {
 			return fmt.Errorf("%w: its gateway has restarted or lost its connection, and has rolled the cutover back", api.ErrUnavailable)
 		}
-		if err := s.checkSourceStops(x.g); err != nil {
+		if err := checkSourceStops(ctx, x.g); err != nil {
 			return err
 		}
 	} else if c.Serve { // the fence may have been finished without this order, after a restart
@@ -171,8 +165,9 @@ func (s *PlanMover) migrateToDisks(ctx context.Context, x *migration) (disks []s
 	return disks, started, nil
 }
 
-// checkSourceStops refuses a group whose machine would keep running beside its copy.
-func (s *PlanMover) checkSourceStops(g *group.Group) error {
+// checkSourceStops refuses a group whose machine would keep running beside its copy. A host that
+// is merely disconnected counts too, because it may have writes in its cache.
+func checkSourceStops(ctx context.Context, g *group.Group) error {
 	hook := g.Hooks.Path(group.HookQuiesce)
 	if there, err := daemon.Exists(hook); there || err != nil {
 		return err
@@ -183,14 +178,11 @@ func (s *PlanMover) checkSourceStops(g *group.Group) error {
 			"install a hook as %s that stops its applications and frees its addresses", hook)
 	}
 
-	for _, v := range g.Path.Volumes() {
-		if host := s.hosts.AttachedTo(v.Name()); host != "" {
-			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s, and nothing would stop that machine before its copy starts", api.ErrConflict, v.Name(), host),
-				"detach the volume or shut the machine down, or install a hook that does so as %s", hook)
-		}
+	release, err := g.Shared.Access.GuardAfterLogout(ctx, "is being moved", g.VolumeIDs()...)
+	if err == nil {
+		release()
 	}
-
-	return nil
+	return err
 }
 
 // withoutStart leaves out the start hook, because the node starts the machine.

@@ -260,7 +260,7 @@ func TestCutoverOfAPlan(t *testing.T) {
 	s.setPlan(t, "shop", fmt.Sprintf(twoSteps, "3s"))
 	s.expect(t, s.node, "migrate cutover --plan other", 4, "recovery plan")
 	host := dialNBD(t, s.gateway, "m1")
-	s.expect(t, s.node, "migrate cutover --plan shop --machine gw/m1", 1, "nothing would stop that machine")
+	s.expect(t, s.node, "migrate cutover --plan shop --machine gw/m1", 1, "is attached by")
 
 	log := s.file(t, "hooks.log", "")
 	for _, group := range []string{"m0", "m1"} {
