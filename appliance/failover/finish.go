@@ -287,8 +287,9 @@ func (f *finishing) settle(ctx context.Context, g *rpc.GroupStatus) error {
 			return fmt.Errorf("%w: %s has left gateway %s in the meantime", api.ErrConflict, describe.HomeName(g), g.GetGatewayName())
 		}
 
+		// The disks stay in the record, so that their node never takes one as a standby disk.
+		m.Home = &rpc.MachineHome{Gateway: g.GetGatewayName(), Group: g.GetName(), Disks: m.GetLive().GetDisks()}
 		m.Live = nil
-		m.Home = &rpc.MachineHome{Gateway: g.GetGatewayName(), Group: g.GetName()}
 		return nil
 	})
 	if err != nil {

@@ -98,6 +98,14 @@ func TestSiteMovesForGood(t *testing.T) {
 	s.has(report, "gw2/shop", "one computer")
 	s.lacks(report, " protected")
 
+	// A stopped gateway does not lock the files that are its volumes.
+	s.must(s.gw2.Stop())
+	s.must(os.Symlink("web.img", s.path("standby/link.img")))
+	for _, file := range []string{"web.img", "link.img"} {
+		s.refused(s.p1, "disk add web raw "+s.path("standby/"+file), "is volume web itself")
+	}
+	s.gw2 = s.start(s.gw2.Spec)
+
 	s.weir(s.gw2, "volume create more 1M --group shop")
 	s.write(s.gw2, "more", 3)
 }
@@ -133,7 +141,12 @@ func TestMoveOfUnreadyVolumes(t *testing.T) {
 	s.must(err)
 	s.refused(s.p1, "migrate cutover gw1", "1 of 3 groups have not moved", "weir volume attach ds web --replace")
 	s.expectMoved()
-	s.must(host.Logout())
+
+	// So does a host that has lost its connection, because it may have writes in its cache.
+	s.must(host.Close())
+	s.shows(s.gw1, "session list --disconnected", "plain")
+	s.refused(s.p1, "migrate cutover gw1", "weir session forget plain")
+	s.weir(s.gw1, "session forget plain")
 
 	s.weir(s.p1, "migrate cutover gw1")
 	s.holds(s.uri(s.gw2, "plain"), 5)

@@ -16,6 +16,7 @@ import (
 	intercept "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -38,7 +39,7 @@ type claim struct {
 }
 
 // Check returns disk.ErrPlace if the place of s belongs to a gateway that has no connection with
-// the group of s.
+// the group of s, or if it has become a volume.
 func (c *Claims) Check(s disk.Spec) error {
 	place, empty := identify(s)
 	var old claim
@@ -53,13 +54,36 @@ func (c *Claims) Check(s disk.Spec) error {
 	}
 
 	related := old.Group == s.Group
+	var volumes []*rpc.MachineDisk
 	c.read(func(st *meta.State) {
+		volumes = volumeFiles(st, old.Group, s.Group)
 		_, owner := st.Owner(s.Group)
 		related = related || owner != "" && (owner == old.Gateway || st.HasOwned(old.Group, owner))
 	})
 
 	if !related {
 		return fmt.Errorf("%w: %s holds data of another gateway, and was left unchanged. %s", disk.ErrPlace, s.Place, release)
+	}
+
+	for _, v := range volumes {
+		if other, _ := identify(disk.Spec{Kind: disk.Kind(v.GetKind()), Place: v.GetPath()}); v.GetNode() != "" && other == place {
+			return fmt.Errorf("%w: %s is volume %s itself since its move, and was left unchanged. Name another file. %s", disk.ErrPlace,
+				s.Place, v.GetVolume(), shell.Step("Only if that volume has been deleted, run on the node", shell.Join("rm", c.path(place))))
+		}
+	}
+	return nil
+}
+
+// volumeFiles returns the disks that a group's gateway uses as its volumes, as far as they are closed
+// to the group asking. The gateway locks them only while it runs. A failback needs the disks of its
+// own group.
+func volumeFiles(st *meta.State, group, asking ident.GroupID) []*rpc.MachineDisk {
+	m := st.MachineRecord(group)
+	switch _, owner := st.Owner(group); {
+	case m.GetLive() == nil && m.GetHome().GetGateway() == owner:
+		return m.GetHome().GetDisks()
+	case m.GetLive().GetGateway() == owner && group != asking:
+		return m.GetLive().GetDisks()
 	}
 	return nil
 }
