@@ -179,6 +179,7 @@ func TestProtectedDatabaseVM(t *testing.T) {
 	stage("the guest was thawed without the gateway")
 
 	weir(t, ctx, d, "migrate", "start", "db", "--wait")
+	m.libvirt.Virsh(t, "suspend", "db") // the guest has no init system that would shut it down
 	var done api.Migration
 	m.must(json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "db", "--json")), &done))
 

@@ -1,4 +1,4 @@
-// Package power shuts down, starts and removes the libvirt domains of a failback or a restore.
+// Package power shuts down, starts and removes the libvirt domains of a move, a failback or a restore.
 //
 // When a guest powers off, libvirt ends its QEMU process, and the dirty bitmaps are lost. The last
 // round would then read the whole disks during the downtime. [Domain.Halt] therefore requests a

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Domain identifies a VM. Each method makes its own connection, and can be repeated.
@@ -145,6 +147,7 @@ const (
 	exitMax       = 2 * time.Minute
 	exitPoll      = 50 * time.Millisecond
 	haltPoll      = 500 * time.Millisecond
+	firstReadWait = 3 * time.Second
 	pressInterval = 5 * time.Second // a guest that is still booting misses the power button
 )
 
@@ -202,6 +205,34 @@ func (d Domain) HaltWithin(ctx context.Context, patience time.Duration) error {
 		return err
 	}
 	return d.do(ctx, (*libvirt.Libvirt).DomainSuspend)
+}
+
+// HaltGuest is like Halt, but fails if the guest has not shut down after patience. A VM that has
+// never read from a disk has no operating system that could shut down, and is paused instead.
+func (d Domain) HaltGuest(ctx context.Context, patience time.Duration) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+
+	// A migration resets the counter, so the guest first gets time to read for its shutdown.
+	watcher.Go(func() {
+		if backoff.Sleep(waiting, firstReadWait) != nil {
+			return
+		}
+		_ = d.do(waiting, func(l *libvirt.Libvirt, dom libvirt.Domain) error { // after a failure, Halt times out
+			if reads, _, _, _, _, err := l.DomainBlockStats(dom, ""); err != nil || reads > 0 {
+				return err
+			}
+			return l.DomainSuspend(dom)
+		})
+	})
+
+	err := d.Halt(waiting)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("the guest has not shut down within %s", patience)
+	}
+	return err
 }
 
 // Resume resumes a VM that is paused, and leaves any other as it is.

@@ -5,17 +5,28 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/power"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // pausedBitmap names an unused bitmap that records in QEMU itself that Quiesce has paused the VM,
 // in case the state is lost.
 func (c Config) pausedBitmap() string { return c.prefix() + "paused" }
 
-// Quiesce implements protect.Quiescer by pausing the VM, unless it is paused or shut off already.
+const shutdownPatience = 5 * time.Minute
+
+func (c Config) power() power.Domain { return power.Domain{Libvirt: c.Libvirt, UUID: c.UUID} }
+
+// Quiesce implements protect.Quiescer. It shuts the guest down, and leaves the VM paused, so that the
+// dirty bitmaps survive. A VM that is paused or off stays as it is. Without libvirt, a shutdown would
+// end QEMU for good, so the VM is only paused.
 func (s *Source) Quiesce(ctx context.Context) error {
-	return withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
+	mustHalt := false
+	err := withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
 		inv, err := h.inspect(ctx)
 		if err != nil || !inv.Running || inv.Paused {
 			return err
@@ -31,12 +42,35 @@ func (s *Source) Quiesce(ctx context.Context) error {
 		if err := ignoreRefusal(h.monitor(ctx, "block-dirty-bitmap-add", mark, nil)); err != nil { // it may exist already
 			return err
 		}
+		if mustHalt = s.config.QMP == ""; mustHalt {
+			return nil
+		}
 		return h.setPaused(ctx, true)
 	})
+	if err != nil || !mustHalt {
+		return err
+	}
+
+	if err := s.config.power().HaltGuest(ctx, s.patience); err != nil {
+		return api.WithAdvice(err, api.Step("shut the guest down yourself, and repeat the command. "+
+			"To move it as after a power failure instead, first run on its host",
+			shell.Join("virsh", "-c", s.config.Libvirt, "suspend", s.config.UUID)))
+	}
+
+	found, err := s.config.power().Describe(ctx)
+	s.poweredOff = err == nil && !found.On // as with on_reboot=destroy
+	return err
 }
 
-// Resume implements protect.Quiescer. It resumes the VM only if Quiesce has paused it.
+// Resume implements protect.Quiescer. It resumes or starts the VM only if Quiesce has stopped it.
 func (s *Source) Resume(ctx context.Context) error {
+	if s.poweredOff {
+		if err := s.config.power().Start(ctx); err != nil {
+			return fmt.Errorf("starting the VM after the cutover was rolled back: %w", err)
+		}
+		s.poweredOff = false
+	}
+
 	paused := s.state.Paused
 	err := withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
 		if running, err := h.running(ctx); err != nil || !running {

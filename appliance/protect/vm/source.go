@@ -36,6 +36,9 @@ type Source struct {
 	endServers func()  // of the latest Open, or nil; the call can be repeated
 	parking    parking // what Sealed stores for the present round
 
+	patience   time.Duration // for the guest's shutdown in a cutover
+	poweredOff bool          // that shutdown has ended QEMU
+
 	copied      bool      // the first copy is known to be complete
 	ran         bool      // the VM was running in the latest round that has begun
 	tidy        bool      // no round has left anything behind
@@ -56,14 +59,15 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 	}
 
 	return &Source{
-		machine: machine,
-		config:  c,
-		files:   files,
-		dir:     dir,
-		state:   st,
-		pace:    defaultPace,
-		log:     log,
-		starts:  startTracker{armed: make(chan struct{}, 1)},
+		machine:  machine,
+		config:   c,
+		files:    files,
+		dir:      dir,
+		state:    st,
+		pace:     defaultPace,
+		patience: shutdownPatience,
+		log:      log,
+		starts:   startTracker{armed: make(chan struct{}, 1)},
 	}
 }
 
