@@ -57,7 +57,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	db.write(gw1, db.model, 2<<20, textBlocks("last"))
 	web.write(gw2, web.model, 2<<20, textBlocks("last"))
 	t.Log(declined(t, s.ctx, s.node, 1, move...))
-	s.expectRunning(s.standby, "gw1-db", "gw2-web")
+	s.expectRunning(s.standby, "db", "web")
 	s.expectRunning(gw1, "wiki")
 	s.expectRunning(gw2)
 
@@ -66,7 +66,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	wiki.write(gw1, wiki.model, 2<<20, textBlocks("after the rollback"))
 	s.weir(s.node, append(move, "--host", "gw1")...)
 	t.Log(s.weir(s.node, move...))
-	s.expectRunning(s.standby, "gw1-db", "gw1-wiki", "gw2-web")
+	s.expectRunning(s.standby, "db", "web", "wiki")
 	s.expectRunning(gw1)
 
 	s.failback(s.node, api.StageWaiting, "--plan", "shop", "--machine", "web")
@@ -75,7 +75,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 		t.Errorf("gw2 got %+v", done.Machines)
 	}
 
-	s.expectRunning(s.standby, "gw1-db", "gw1-wiki")
+	s.expectRunning(s.standby, "db", "wiki")
 	s.expectRunning(gw2, "web")
 	s.failback(s.node, api.StageWaiting, "--plan", "shop")
 	s.failback(gw1.Daemon, api.StageDone, "--plan", "shop", "--yes")
@@ -100,11 +100,11 @@ func TestFailoverAfterAPartialMove(t *testing.T) {
 	s.weir(s.node, "migrate", "cutover", "--plan", "shop", "--machine", "db")
 	s.awaitProtected(s.standby, "db")
 	db.write(s.standby, db.model, 2<<20, textBlocks("after the move"))
-	process := s.standby.libvirt.Virsh(t, "domid", "gw1-db")
+	process := s.standby.libvirt.Virsh(t, "domid", "db")
 
 	s.weir(s.node, "failover", "--plan", "shop", "--force")
-	s.expectRunning(s.standby, "gw1-db", "gw1-web")
-	if now := s.standby.libvirt.Virsh(t, "domid", "gw1-db"); now != process {
+	s.expectRunning(s.standby, "db", "gw1-web")
+	if now := s.standby.libvirt.Virsh(t, "domid", "db"); now != process {
 		t.Errorf("the failover has restarted the moved machine: its domain had the ID %s, and has %s", process, now)
 	}
 

@@ -49,6 +49,8 @@ type Prepared struct {
 	// Disks locates each volume of the definition by its name.
 	Disks    map[string]hostconfig.Disk
 	Warnings []string
+	// Name is the machine's own name, which its domain gets if that is free. It may be empty.
+	Name string
 
 	// Read returns the content of the volume of the firmware or the TPM.
 	Read func(ctx context.Context, volume string) ([]byte, error)
@@ -82,6 +84,7 @@ type execution struct {
 	hosts     hostSet
 	network   drillnet.Switch // used only by a drill
 	slots     chan struct{}   // a semaphore for parallelOperations
+	named     sync.Map        // the keys are the own names that machines have claimed
 }
 
 // Execute continues a run until its state is done. A drill is kept for the requested time, and then
@@ -257,7 +260,7 @@ func (x *execution) eachMachine(work func(*machine, api.RunMachine) error) error
 	return errors.Join(errs...)
 }
 
-// domainNames returns the name at the hypervisor for each group of a move or a failover:
+// domainNames returns the name at the hypervisor for each group that does not get its own:
 // GATEWAY-GROUP, with a number if that is not unique.
 func domainNames(groups []string) []string {
 	var names []string

@@ -35,7 +35,8 @@ type node struct {
 	saves       int
 	screenshots map[string][]byte
 	hookFails   bool
-	nbdURI      string // replaces the machines' disks
+	nbdURI      string            // replaces the machines' disks
+	ownNames    map[string]string // by group
 }
 
 func newNode(t *testing.T) *node {
@@ -95,7 +96,8 @@ func (n *node) Prepare(_ context.Context, _ api.Run, m api.RunMachine) (Prepared
 	if n.nbdURI != "" {
 		disk = hostconfig.Disk{Kind: hostconfig.NBD, Place: n.nbdURI}
 	}
-	return Prepared{Definition: smallMachine, Disks: map[string]hostconfig.Disk{"os": disk}}, os.WriteFile(n.disk(m), make([]byte, 1<<20), 0o600)
+	prepared := Prepared{Definition: smallMachine, Disks: map[string]hostconfig.Disk{"os": disk}, Name: n.ownNames[m.Group]}
+	return prepared, os.WriteFile(n.disk(m), make([]byte, 1<<20), 0o600)
 }
 
 func (n *node) Discard(_ context.Context, _ api.Run, m api.RunMachine) error {
@@ -297,6 +299,19 @@ func TestDiskServerRestartsBeforeBoot(t *testing.T) {
 
 func (n *node) defineForeign(name string) {
 	n.libvirt.Define(n.t, fmt.Sprintf("<domain type='qemu'><name>%s</name><memory>65536</memory><os><type>hvm</type></os></domain>", name))
+}
+
+// A name can be taken by a foreign domain, or by another machine of the move.
+//
+//weir:extra
+func TestMovedMachineKeepsItsName(t *testing.T) {
+	n := newNode(t)
+	n.defineForeign("database")
+	n.ownNames = map[string]string{"gw/db": "database", "gw/web": "www", "gw/twin": "www"}
+	n.begin(api.RunMove, planned("db", 1), planned("web", 1), planned("twin", 2))
+	n.finish()
+	n.expectDomains("--state-running", "gw-db", "gw-twin", "www")
+	n.expectDomains("--state-shutoff", "database")
 }
 
 // A failure stops a drill and a move, but not a failover, and a domain of somebody else is neither

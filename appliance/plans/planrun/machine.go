@@ -226,6 +226,10 @@ func (m *machine) start(ctx context.Context, phase string) error {
 		return failed("Its disks could not be prepared", err)
 	}
 
+	if err := m.takeOwnName(ctx); err != nil {
+		return failed("It could not be started", err)
+	}
+
 	if phase != api.MachineStarting {
 		if err := m.record(ctx, func(r *api.RunMachine) { r.Phase, r.Domain = api.MachineStarting, m.name }); err != nil {
 			return err
@@ -233,6 +237,33 @@ func (m *machine) start(ctx context.Context, phase string) error {
 	}
 
 	return failed("It could not be started", m.create(ctx, offer))
+}
+
+// takeOwnName gives a machine that has no domain yet its own name, unless the hypervisor or another
+// machine of the run has that.
+func (m *machine) takeOwnName(ctx context.Context) error {
+	name := m.prepared.Name
+	if name == "" || m.current().Domain != "" {
+		return nil
+	}
+	for i := range m.runRecord.current().Machines {
+		if m.machine(i).name == name {
+			return nil
+		}
+	}
+
+	own := m.host.Domain(name, m.id)
+	state, err := own.State(ctx)
+	if err != nil && !errors.Is(err, hypervisor.ErrForeign) {
+		return err
+	}
+
+	if _, claimed := m.named.LoadOrStore(name, true); claimed || err != nil || state != hypervisor.Absent {
+		m.warn("Its name %s is taken, so its domain is called %s.", name, m.name)
+		return nil
+	}
+	m.name, m.domain = name, own
+	return nil
 }
 
 func (m *machine) beginChecking(ctx context.Context) error {

@@ -1,10 +1,12 @@
 package planservice
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -53,12 +55,25 @@ func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p 
 	case api.RunFailover:
 		err = w.failoverDisks(ctx, m, &p)
 	default:
+		p.Name = ownName(cluster.GroupByID(w.cluster.CachedStatus(), m.GroupID))
 		for _, d := range m.Disks {
 			p.Disks[d.Volume] = hostconfig.Disk{Kind: hostconfig.DiskKind(d.Kind), Place: d.Place}
 		}
 	}
 
 	return p, err
+}
+
+// plainName matches the names that a gateway may choose for a domain at this site.
+var plainName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.+ -]{0,127}$`)
+
+// ownName returns the name that a protected machine has at its home, or "".
+func ownName(g *rpc.GroupStatus) string {
+	m := g.GetMachine()
+	if name := cmp.Or(m.GetHome().GetDomain(), describe.HomeGroup(g)); m.GetKind() != "" && plainName.MatchString(name) {
+		return name
+	}
+	return ""
 }
 
 // checkLost returns a warning if a point has lost ranges, or if that is not known.
