@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -143,6 +144,7 @@ func TestMoveOfUnreadyVolumes(t *testing.T) {
 	s.expectMoved()
 
 	// So does a host that has lost its connection, because it may have writes in its cache.
+	s.must(host.WriteAt(bytes.Repeat([]byte{5}, 4096), 0, true))
 	s.must(host.Close())
 	s.shows(s.gw1, "session list --disconnected", "plain")
 	s.refused(s.p1, "migrate cutover gw1", "weir session forget plain")
