@@ -68,6 +68,7 @@ type Protection struct {
 	Warnings  []string           `json:"warnings,omitempty"`
 	Standby   *ProtectionStandby `json:"standby,omitempty"`
 
+	Uncopied     []string `json:"uncopied,omitempty" doc:"the warnings about disks that are neither copied nor excluded; the machine is at risk, and cannot be cut over"`
 	CopyWarnings []string `json:"copy_warnings,omitempty" doc:"the warnings of the machine's definition; they raise no alert"`
 
 	StandbyState string `json:"standby_state" enum:"none,incomplete,filling,ready,failed,unknown" doc:"combined state of the standby disks of all its volumes"`
@@ -161,6 +162,7 @@ type ProtectorReport struct {
 	Failed   string   `json:"failed_request,omitempty" doc:"the request for which that round was run"`
 	Waiting  string   `json:"waiting,omitempty" doc:"why the open round cannot be sealed yet"`
 	Warnings []string `json:"warnings,omitempty" doc:"problems that need attention; each raises an alert"`
+	Uncopied []string `json:"uncopied,omitempty" doc:"describes each disk that is neither copied nor excluded"`
 	Removed  bool     `json:"removed,omitempty" doc:"after an order to stop: nothing is left on the source"`
 	Checked  bool     `json:"checked,omitempty" doc:"the open round has completed its checks, and found no difference"`
 	Paused   string   `json:"paused,omitempty" doc:"the pause for which the machine has been released"`

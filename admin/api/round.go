@@ -19,6 +19,9 @@ const RoundProtocol = 1
 // RoundProtocolUnbootable is the revision that adds MachineDefinition.Unbootable.
 const RoundProtocolUnbootable = 2
 
+// RoundProtocolUncopied is the revision that adds ProtectorReport.Uncopied.
+const RoundProtocolUncopied = 3
+
 // RoundBegin is the request to begin a round.
 type RoundBegin struct {
 	Identity string       `json:"identity" doc:"identifies the source machine, for example by its UUID; rounds of any other machine are refused"`

@@ -175,8 +175,8 @@ func (c *cutover) matchDestinations(disks []migrate.Disk, have []api.Disk) error
 	return nil
 }
 
-// checkWhole refuses the newest commit of a protected machine whose storage continues on a disk that
-// is not protected.
+// checkWhole refuses a protected machine with a disk that is neither copied nor excluded, or whose
+// storage continues on an excluded disk.
 func (c *cutover) checkWhole(ctx context.Context) error {
 	if c.g.Protector() == nil {
 		return nil
@@ -185,7 +185,12 @@ func (c *cutover) checkWhole(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 
-	broken, err := c.g.Incomplete(ctx, c.g.Summary().Protection.Kind)
+	protection := c.g.Summary().Protection
+	if len(protection.Uncopied) > 0 {
+		return fmt.Errorf("%w: the destination would lack a disk of machine %s: %s", api.ErrConflict, c.g.Name, protection.Uncopied[0])
+	}
+
+	broken, err := c.g.Incomplete(ctx, protection.Kind)
 	if len(broken) > 0 {
 		return api.Advise(fmt.Errorf("%w: the protected disks of machine %s hold only a part of %s, so the destination could not use it",
 			api.ErrConflict, c.g.Name, strings.Join(broken, " and ")), pointdev.IncompleteAdvice)

@@ -76,6 +76,7 @@ type loop struct {
 	failed   string // the request for which that step ran
 	checked  string // the latest request for which the machine was found to be stopped
 	warnings []string
+	uncopied []string // of the latest Machine
 	findings []string // the warnings of the latest sealed round
 	parked   api.ParkedPeriod
 	released string // the latest pause for which the machine was released; written only by the goroutine that runs the rounds
@@ -269,6 +270,9 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 
 	m, done, err := l.describe(copying, orders.Request != "")
 	if errors.Is(err, errNoRound) {
+		l.mu.Lock()
+		l.uncopied = m.Uncopied
+		l.mu.Unlock()
 		return nil
 	} else if err != nil {
 		return err
@@ -276,8 +280,12 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	defer done()
 
 	l.mu.Lock()
-	l.warnings = m.Warnings
+	l.warnings, l.uncopied = m.Warnings, m.Uncopied
 	l.mu.Unlock()
+
+	if orders.Quiesce && len(m.Uncopied) > 0 { // the disk may be newer than the report that the cutover has checked
+		return errors.New(m.Uncopied[0])
+	}
 
 	if !m.MayRestart {
 		l.stopped = time.Time{}
@@ -412,6 +420,11 @@ func (l *loop) report(ctx context.Context) {
 			Parked:   l.parked,
 		}
 
+		if l.orders.Protocol >= api.RoundProtocolUncopied {
+			in.Uncopied = l.uncopied
+		} else {
+			in.Warnings = append(in.Warnings, l.uncopied...)
+		}
 		if l.orders.Pause == l.released {
 			in.Paused = l.released
 		}

@@ -61,6 +61,10 @@ type Machine struct {
 	Disks    []api.SourceDisk
 	Warnings []string // problems that need attention; each raises an alert for as long as it is listed
 
+	// Uncopied describes each disk that is neither in Disks nor excluded by name. Rounds continue
+	// for the other disks, but the machine is at risk, and cannot be cut over.
+	Uncopied []string
+
 	Allocated int64 // a lower bound of the bytes of data on all disks
 
 	// MayRestart says that the machine has stopped, and that its disks need a full read, which a

@@ -253,8 +253,9 @@ type MachineRecord struct {
 	EveryMs       int64                  `protobuf:"varint,9,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"` // interval between rounds
 	Compared      int64                  `protobuf:"varint,10,opt,name=compared,proto3" json:"compared,omitempty"`             // every block was compared at this time or later, Unix nanoseconds; 0: not yet
 	Sightings     []*Sighting            `protobuf:"bytes,11,rep,name=sightings,proto3" json:"sightings,omitempty"`
-	Writer        *MachineWriter         `protobuf:"bytes,12,opt,name=writer,proto3" json:"writer,omitempty"`         // present while the disks at home may be half-written
-	Retirement    *Retirement            `protobuf:"bytes,20,opt,name=retirement,proto3" json:"retirement,omitempty"` // only nodes write it
+	Writer        *MachineWriter         `protobuf:"bytes,12,opt,name=writer,proto3" json:"writer,omitempty"`                                  // present while the disks at home may be half-written
+	UncopiedDisk  bool                   `protobuf:"varint,13,opt,name=uncopied_disk,json=uncopiedDisk,proto3" json:"uncopied_disk,omitempty"` // the protector reports a disk that is neither copied nor excluded
+	Retirement    *Retirement            `protobuf:"bytes,20,opt,name=retirement,proto3" json:"retirement,omitempty"`                          // only nodes write it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -371,6 +372,13 @@ func (x *MachineRecord) GetWriter() *MachineWriter {
 		return x.Writer
 	}
 	return nil
+}
+
+func (x *MachineRecord) GetUncopiedDisk() bool {
+	if x != nil {
+		return x.UncopiedDisk
+	}
+	return false
 }
 
 func (x *MachineRecord) GetRetirement() *Retirement {
@@ -1552,7 +1560,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06record\x18\x03 \x01(\v2\x13.weir.v1.HostRecordR\x06record\"X\n" +
 	"\x0fChangeHostReply\x12+\n" +
 	"\x06record\x18\x01 \x01(\v2\x13.weir.v1.HostRecordR\x06record\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\xdc\x03\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\x81\x04\n" +
 	"\rMachineRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1566,7 +1574,8 @@ const file_inventory_proto_rawDesc = "" +
 	"\bcompared\x18\n" +
 	" \x01(\x03R\bcompared\x12/\n" +
 	"\tsightings\x18\v \x03(\v2\x11.weir.v1.SightingR\tsightings\x12.\n" +
-	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\x123\n" +
+	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\x12#\n" +
+	"\runcopied_disk\x18\r \x01(\bR\funcopiedDisk\x123\n" +
 	"\n" +
 	"retirement\x18\x14 \x01(\v2\x13.weir.v1.RetirementR\n" +
 	"retirement\"k\n" +

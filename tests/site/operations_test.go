@@ -57,7 +57,7 @@ var operations = slices.Concat(changes, restores, []operation{
 	{"hot-plug", func(v *vm) { v.start(); v.plugFile(data, v.oneOf("raw", "qcow2")) }},
 	{"read-only disk", (*vm).plugReadOnly},
 	{"USB disk", func(v *vm) { v.plugFile(stick, "raw") }},
-	{"shared disk", func(v *vm) { v.plugFile(uncopied, "raw", "<shareable/>") }},
+	{"shared disk", (*vm).useSharedDisk},
 	{"excluded disk", func(v *vm) { v.plugFile(excluded, "raw") }},
 	{"transient disk", (*vm).useTransientDisk},
 	{"encrypted disk", (*vm).plugEncrypted},

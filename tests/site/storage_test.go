@@ -74,6 +74,16 @@ func (v *vm) useTransientDisk() {
 	v.settle()
 	v.stop()
 	v.unplug(uncopied.name)
+	v.settle()
+}
+
+// useSharedDisk removes the disk again, because the VM is at risk and cannot be moved while it has
+// that disk.
+func (v *vm) useSharedDisk() {
+	v.plugFile(uncopied, "raw", "<shareable/>")
+	v.settle()
+	v.unplug(uncopied.name)
+	v.settle()
 }
 
 const (

@@ -28,13 +28,22 @@ func TestEncryptedDiskNeedsConsent(t *testing.T) {
 		return path
 	}
 
+	encrypt := func(disk int) {
+		image := p.Images[disk]
+		run(t, ctx, "qemu-img", "create", "--object=secret,id=s,data=word", "-f", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", image, "1M")
+		encryption := "<encryption format='luks'><secret type='passphrase' uuid='" + secret + "'/></encryption>"
+		source := "<source file='" + image + "'/>"
+		domain := strings.Replace(libvirt.Virsh(t, "dumpxml", "web"), source, source+encryption, 1)
+		if disk == 0 { // it was a qcow2 image
+			domain = strings.Replace(domain, "type='qcow2'", "type='raw'", 1)
+		}
+		libvirt.Define(t, domain)
+	}
+
 	p.Stop()
 	libvirt.Virsh(t, "secret-define", file("secret.xml", "<secret private='yes'><uuid>"+secret+"</uuid></secret>"))
 	libvirt.Virsh(t, "secret-set-value", secret, "--file", file("phrase", "word"), "--plain")
-	run(t, ctx, "qemu-img", "create", "--object=secret,id=s,data=word", "-f", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", p.Images[1], "1M")
-	source := "<source file='" + p.Images[1] + "'/>"
-	encryption := "<encryption format='luks'><secret type='passphrase' uuid='" + secret + "'/></encryption>"
-	libvirt.Define(t, strings.Replace(libvirt.Virsh(t, "dumpxml", "web"), source, source+encryption, 1))
+	encrypt(1)
 	p.Start()
 
 	protect := []string{"protect", "vm", "--libvirt", libvirt.URI, "--scratch", p.Scratch + ":64M"}
@@ -54,9 +63,15 @@ func TestEncryptedDiskNeedsConsent(t *testing.T) {
 	p.protect("web", "--every", "1h", "--exclude", "hdz", "--plain-copy")
 	p.weir("snapshot", "create", "web-hda@accepted")
 
-	// A copy that has begun continues without the consent, as it does after an upgrade.
+	// A decrypted copy that has begun continues without the consent, as it does at another host.
 	if err := os.Remove(filepath.Join(p.gateway.Data, "vms", "web", "plain-copy")); err != nil {
 		t.Fatal(err)
 	}
 	p.weir("snapshot", "create", "web-hdb@continued")
+
+	// That consent does not extend to a disk that is encrypted after its copy has begun.
+	p.Stop()
+	encrypt(0)
+	p.Start()
+	wants(t, declined(t, ctx, p.gateway, 3, "snapshot", "create", "web-hda@later"), "disk hda is encrypted")
 }

@@ -171,6 +171,15 @@ func (g *Group) Machine(ctx context.Context) (definition []byte, pending bool, e
 	return definition, false, err
 }
 
+// NewestMachine is like Machine, but asks the provider only if this gateway has set no definition.
+func (g *Group) NewestMachine(ctx context.Context) (definition []byte, err error) {
+	if local := g.localMachine(); local != "" {
+		return []byte(local), nil
+	}
+	definition, _, err = g.Machine(ctx)
+	return definition, err
+}
+
 // sendMachine is called before each commit. It sends the definition again in each session, because
 // the cluster may have been rolled back. The client retries while the cluster is unreachable, so an
 // error is a refusal. The data matters more than its definition, and is committed in any case.

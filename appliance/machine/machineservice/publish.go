@@ -193,6 +193,7 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 	if m.Kind, m.EveryMs, m.Protector = cmp.Or(m.Kind, p.Kind), int64(p.Every*1000), ""; active {
 		m.Protector = self
 	}
+	m.UncopiedDisk = active && len(p.Uncopied) > 0
 
 	// The time of the comparison advances with every round, so only a large step is worth a Raft
 	// entry.

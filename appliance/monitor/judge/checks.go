@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -294,10 +295,15 @@ func (j *judgement) checkDisks(gaps diskGaps) {
 	}
 }
 
-// checkRounds checks the report of the machine's protector, which only its gateway has.
+// checkRounds checks the report of the machine's protector. Only its gateway has that report, and a
+// node learns from the machine's record whether a disk is not copied.
 func (j *judgement) checkRounds() {
 	p := j.Group.Protection
 	if p == nil {
+		if j.record.GetUncopiedDisk() && j.out.Protector != "" && j.Group.Elsewhere == nil {
+			j.reportAbout(j.out.Name, atRisk, "one of its disks is neither copied nor excluded",
+				api.Step("for details"+onGateway(j.Group), j.detailsCommand()))
+		}
 		return
 	}
 
@@ -309,7 +315,11 @@ func (j *judgement) checkRounds() {
 	}
 
 	for _, text := range p.Warnings {
-		j.reportAbout(p.Machine, effect{severity: api.SeverityWarning}, text, details)
+		if slices.Contains(p.Uncopied, text) {
+			j.reportAbout(p.Machine, atRisk, text, details)
+		} else {
+			j.reportAbout(p.Machine, effect{severity: api.SeverityWarning}, text, details)
+		}
 	}
 }
 

@@ -118,3 +118,23 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		}
 	}
 }
+
+func TestUncopiedDiskAtAProvider(t *testing.T) {
+	g := &rpc.GroupStatus{
+		Group:       testID(1),
+		Name:        "web",
+		GatewayName: "gw",
+		HeadTime:    time.Now().UnixNano(),
+		Volumes:     []*rpc.VolumeState{{Name: "web-vda", Volume: testID(3)}},
+		Contact:     &rpc.Contact{Policy: &rpc.GroupPolicy{Standby: api.StandbyNone}},
+		Machine:     &rpc.MachineRecord{Name: "web", Kind: api.SourceVM, Protector: "gw"},
+	}
+	(&site{shop: g}).contact("heard", 0, 0)
+
+	for uncopied, want := range map[bool]api.MachineState{false: api.MachineProtected, true: api.MachineAtRisk} {
+		g.Machine.UncopiedDisk = uncopied
+		if v := Machine(AllFromCluster(&rpc.StatusReply{Groups: []*rpc.GroupStatus{g}}, nil, time.Now())[0]); v.State != want {
+			t.Errorf("the machine is %s (%s), want %s", v.State, v.Reason, want)
+		}
+	}
+}

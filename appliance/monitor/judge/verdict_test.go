@@ -32,6 +32,9 @@ func TestMachine(t *testing.T) {
 		returning   = func(f *Facts) {
 			f.Operation = Operation{Name: api.OperationFailback, Next: "weir failback web --status"}
 		}
+		uncopied = func(f *Facts) {
+			f.Group.Protection.Warnings, f.Group.Protection.Uncopied = []string{"vdb", "other"}, []string{"vdb"}
+		}
 		badDrill = func(f *Facts) {
 			f.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "1", LastDrill: api.ResultFailed}}}}
 		}
@@ -51,6 +54,7 @@ func TestMachine(t *testing.T) {
 		"three problems":         {changes{failing, diskless, late}, "overdue at gateway gw", "[risk:lag risk:standby_missing risk:machine]", details, false},
 		"stopped":                {changes{stopped}, "unprotected at gateway gw", "[risk:unprotected]", "weir protect vm web --reuse", false},
 		"first copy":             {changes{firstCopy}, "at-risk at gateway gw", "[risk:unprotected]", details, true},
+		"uncopied disk":          {changes{uncopied}, "at-risk at gateway gw", "[risk:machine warning:machine]", details, true},
 		"not open":               {changes{closed}, "unknown at gateway gw", "[]", "", true},
 		"failed drill":           {changes{badDrill}, "at-risk at gateway gw", "[warning:drill_failed]", "weir recovery report shop", true},
 		"restoring":              {changes{restoring}, "at-risk at gateway gw in restore", "[]", "", true},

@@ -98,12 +98,17 @@ func (m *machine) receive(ctx context.Context, in api.ProtectorReport) (api.Prot
 	}
 }
 
+// cleanWarnings returns a limited number of a protector's texts, each made safe to show.
+func cleanWarnings(texts []string) (out []string) {
+	for _, text := range texts[:min(len(texts), warningsMax)] {
+		out = append(out, clean(text))
+	}
+	return out
+}
+
 func (m *machine) note(in api.ProtectorReport) error {
 	in.Error, in.Waiting, in.Compare = clean(in.Error), clean(in.Waiting), clean(in.Compare)
-	in.Warnings = slices.Clone(in.Warnings[:min(len(in.Warnings), warningsMax)])
-	for i, w := range in.Warnings {
-		in.Warnings[i] = clean(w)
-	}
+	in.Warnings, in.Uncopied = cleanWarnings(in.Warnings), cleanWarnings(in.Uncopied)
 
 	m.mu.Lock()
 	if in.Paused != m.report.Paused {
@@ -147,7 +152,7 @@ func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 		Quiesce:  m.quiesce,
 		Stop:     m.ended(r),
 		Pause:    m.pauseName(),
-		Protocol: api.RoundProtocolUnbootable,
+		Protocol: api.RoundProtocolUncopied,
 	}
 
 	if n := len(m.requests); n > 0 {

@@ -145,7 +145,7 @@ func (m *machine) describeSource() api.Protection {
 	}
 
 	if ended == "" {
-		out.Warnings = slices.Clone(report.Warnings)
+		out.Warnings, out.Uncopied = slices.Concat(report.Uncopied, report.Warnings), slices.Clone(report.Uncopied)
 	}
 
 	paused := m.pausedUntil()

@@ -126,7 +126,7 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 		return r, nil, err
 	}
 
-	r.Warnings = inv.gaps(r.selection, disks)
+	r.Warnings = append(inv.uncopied(r.selection), inv.gaps(disks)...)
 	if !tracker.NestingVerified(r.Kernel) {
 		r.Warnings = append(r.Warnings, "This kernel is newer than those that Weir has verified. Whenever it may have skipped the tracking of a write, "+
 			"the agent reads all disks again, which can delay the recovery points of a busy server.")

@@ -102,6 +102,7 @@ func TestBootWarnings(t *testing.T) {
 	} {
 		s := newFakeServer(t)
 		s.put("/", c.files...)
+		s.detach("sdc")
 		r, _, err := s.inventory().report(t.Context(), s.Host, nil, selection{})
 		s.must(err)
 		got := slices.DeleteFunc(r.Warnings, func(w string) bool { return strings.HasPrefix(w, "This kernel") })
@@ -149,7 +150,7 @@ func TestDisksThatChange(t *testing.T) {
 		for i, d := range disks {
 			got += chosen.Disks[i].Name + "=" + d.Device + " "
 		}
-		if got += fmt.Sprint(inv.gaps(chosen, disks), " ", err); !strings.HasPrefix(got, want) {
+		if got += fmt.Sprint(inv.uncopied(chosen), " ", err); !strings.HasPrefix(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -165,7 +166,13 @@ func TestDisksThatChange(t *testing.T) {
 	s.put("/", "proc/self/mountinfo", "")
 	expect(choose(named), "sda=sda sdc=sdc [] <nil>")
 
+	// A disk on a storage network must be copied, or left out by naming the others.
 	all := choose(selection{})
+	expect(all, "nvme0n1=nvme0n1 sda=sda [Disk sdc is not protected, because it is attached over a storage network")
+	expect(choose(all, "sda", "nvme0n1"), "nvme0n1=nvme0n1 sda=sda [] <nil>")
+
+	s.detach("sdc")
+	named = choose(selection{}, "/dev/sda")
 	s.detach("sda")
 	expect(all, "[] disk sda (naa.1) is missing")
 	expect(choose(all), "nvme0n1=nvme0n1 [] <nil>")
@@ -174,7 +181,7 @@ func TestDisksThatChange(t *testing.T) {
 	s.must(os.Remove(s.Path("/dev/sda")))
 	s.disk("other/sda", "8:96", "device/wwid", "naa.3")
 	s.disk("other/sdx", "8:112", "device/wwid", "naa.1")
-	expect(s.inventory().follow(s.Host, named), "sda=sdx sdc=sdc [Disk sda is new")
+	expect(s.inventory().follow(s.Host, named), "sda=sdx [Disk sda is not protected, because it is new")
 	expect(s.inventory().follow(s.Host, all), "nvme0n1=nvme0n1 sda=sdx sda-2=sda [] <nil>")
 	expect(choose(all), "nvme0n1=nvme0n1 sda-2=sda sda=sdx [] <nil>")
 }

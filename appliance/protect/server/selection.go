@@ -204,15 +204,28 @@ func (inv inventory) checkWhole(h host.Host, machine string, disks []host.Disk) 
 	return nil
 }
 
-// gaps describes what the recovery points lack, although checkWhole accepts them.
-func (inv inventory) gaps(s selection, disks []host.Disk) (warnings []string) {
+// uncopied describes the disks that are not protected, although the operator has not left them out
+// by naming the others.
+func (inv inventory) uncopied(s selection) (texts []string) {
+	decided := s.Disks
+	if s.Named {
+		decided = slices.Concat(s.Disks, s.LeftOut)
+	}
+
 	for _, d := range inv.disks {
-		if _, known := refOf(slices.Concat(s.Disks, s.LeftOut), d); !known && d.Caution == "" {
-			warnings = append(warnings, api.Step(fmt.Sprintf("Disk %s is new, and is not protected, because %s. On the server, repeat the command "+
-				"with --disk for each disk that you want", d.Device, cmp.Or(d.Refusal, "the disks were named")), "weir protect server NAME --disk DISK"))
+		if _, known := refOf(decided, d); !known && !d.IsMedium() {
+			why := cmp.Or(d.Refusal, d.Caution, "it is new, and the disks were named")
+			texts = append(texts, api.Step(fmt.Sprintf("Disk %s is not protected, because %s. On the server, repeat the command "+
+				"with --disk for each disk that you want", d.Device, why), "weir protect server NAME --disk DISK"))
 		}
 	}
 
+	return texts
+}
+
+// gaps describes the file systems that the recovery points hold in part, although checkWhole
+// accepts them.
+func (inv inventory) gaps(disks []host.Disk) (warnings []string) {
 	for _, m := range inv.mounts {
 		if n := covered(m, disks); n > 0 && n < len(m.Disks) {
 			warnings = append(warnings, fmt.Sprintf("The file system %s is in a RAID array of the disks %s. The copy lacks those that are not protected.",

@@ -105,7 +105,7 @@ func (s *source) Describe(ctx context.Context) (protect.Machine, error) {
 	}
 
 	s.definition = inv.definition(s.host, s.installation, disks, plan)
-	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(s.selection, disks)}
+	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(disks), Uncopied: inv.uncopied(s.selection)}
 	for i, d := range disks {
 		m.Disks = append(m.Disks, api.SourceDisk{Name: s.Disks[i].Name, Size: d.Size, BlockSize: d.BlockSize})
 	}

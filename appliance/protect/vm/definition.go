@@ -96,7 +96,11 @@ func plainDefinition(machine string, inv inventory) machinedef.Definition {
 		case d.Device == "ide-hd" && def.Chipset == api.ChipsetI440FX:
 			bus = api.BusIDE
 		}
-		def.Disks = append(def.Disks, machinedef.Disk{Volume: api.MachineVolume(machine, d.Name), Bus: bus})
+		def.Disks = append(def.Disks, machinedef.Disk{
+			Volume:    api.MachineVolume(machine, d.Name),
+			Bus:       bus,
+			Encrypted: d.Encrypted,
+		})
 	}
 
 	return def

@@ -88,7 +88,8 @@ type inventory struct {
 	Running  bool     `json:"running,omitempty"`   // QEMU exists, though it may be paused
 	Paused   bool     `json:"paused,omitempty"`    // the guest's processors do not run
 	ShutDown bool     `json:"shut_down,omitempty"` // the guest has shut down in an orderly way
-	Warnings []string `json:"warnings,omitempty"`
+	Uncopied []string `json:"warnings,omitempty"`  // see protect.Machine
+	Warnings []string `json:"-"`
 	Ending   ending   `json:"-"`
 	Busy     bool     `json:"-"` // another program's operation is in progress, which may be a migration
 	Devices  int      `json:"-"` // the number of QEMU's block devices, protected or not
@@ -134,9 +135,24 @@ type disk struct {
 
 const passedThrough = "the guest's SCSI commands are passed through"
 
-// skip warns that a disk is left out.
+// skip records that a disk cannot be copied.
 func (inv *inventory) skip(d disk, why string) {
-	inv.Warnings = append(inv.Warnings, fmt.Sprintf("disk %s is not protected, because %s; to accept that, protect the VM with --exclude %s", d.Name, why, shell.Word(d.Name)))
+	inv.Uncopied = append(inv.Uncopied, uncopiedText(d.Name, why))
+}
+
+func uncopiedText(disk, why string) string {
+	return fmt.Sprintf("disk %s is not protected, because %s; to accept that, protect the VM with --exclude %s",
+		disk, why, shell.Word(disk))
+}
+
+// exclude removes the named disks from an inventory that was taken over plain QMP. It does not
+// modify the slices that inv had.
+func (inv *inventory) exclude(names []string) {
+	inv.Disks, inv.Uncopied = slices.Clone(inv.Disks), slices.Clone(inv.Uncopied)
+	for _, name := range names {
+		inv.Disks = slices.DeleteFunc(inv.Disks, func(d disk) bool { return d.Name == name })
+		inv.Uncopied = slices.DeleteFunc(inv.Uncopied, func(text string) bool { return text == uncopiedText(name, passedThrough) })
+	}
 }
 
 // stored returns inv without the properties that change with every round.

@@ -18,7 +18,7 @@ import (
 type Source struct {
 	// CheckEncrypted may refuse a round. It gets the names of the disks that libvirt or QEMU
 	// encrypts. If it is set at all, that must happen before the first round.
-	CheckEncrypted func(disks []string) error
+	CheckEncrypted func(ctx context.Context, disks []string) error
 
 	machine string
 	config  Config
@@ -97,7 +97,7 @@ func (s *Source) inspect(ctx context.Context) (inventory, error) {
 	case !inv.Running && s.config.QMP != "":
 		inv = *s.state.Last
 		inv.Running, inv.Busy, inv.Ending = false, false, endAssumed
-		inv.Disks = slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return slices.Contains(s.config.Exclude, d.Name) })
+		inv.exclude(s.config.Exclude)
 	}
 
 	if len(inv.Disks) == 0 {
@@ -162,13 +162,13 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		inv, err = s.locate(ctx)
 	}
 	if err == nil && s.CheckEncrypted != nil {
-		err = s.CheckEncrypted(inv.encrypted())
+		err = s.CheckEncrypted(ctx, inv.encrypted())
 	}
 	if err == nil {
 		s.parking, err = s.parkingAfter(ctx, inv)
 	}
 	if err != nil {
-		return protect.Machine{}, err
+		return protect.Machine{Uncopied: inv.Uncopied}, err // a parked VM gets no round that could report them
 	}
 
 	s.described = inv
@@ -180,6 +180,7 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		Identity: inv.Identity,
 		Disks:    append(inv.sourceDisks(), s.parts.disks()...),
 		Warnings: slices.Concat(warnings, inv.Warnings, leftOut, s.identities.warnings(s.config)),
+		Uncopied: inv.Uncopied,
 	}
 
 	if !inv.Running {

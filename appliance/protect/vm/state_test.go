@@ -32,7 +32,7 @@ func TestStoredFormat(t *testing.T) {
 			Board:    "pc",
 			Running:  true,
 			Paused:   true,
-			Warnings: []string{"w"},
+			Uncopied: []string{"w"},
 			Disks:    []disk{vda},
 			NVRAM:    &disk{Image: "/n"},
 		},
@@ -67,5 +67,18 @@ func TestStoredFormat(t *testing.T) {
 
 	if got := (Config{Owner: "0123abcd"}).bitmapName(disk{SourceDisk: api.SourceDisk{Name: "foo"}, Image: "bar"}, jobID("1", 2)); got != "weir-0123abcd-1-job00000002-bf9cf968" {
 		t.Errorf("bitmap name %s", got)
+	}
+}
+
+// Without libvirt, a VM that is shut off is known only from its stored inventory.
+func TestExcludingADiskOfAStoredInventory(t *testing.T) {
+	var stored inventory
+	stored.skip(disk{Name: "lun1"}, passedThrough)
+	stored.skip(disk{Name: "lun2"}, passedThrough)
+
+	inv := stored
+	inv.exclude([]string{"lun1"})
+	if !reflect.DeepEqual(inv.Uncopied, stored.Uncopied[1:]) {
+		t.Errorf("the uncopied disks are %q, want only lun2", inv.Uncopied)
 	}
 }

@@ -151,7 +151,7 @@ func TestUnusualDisks(t *testing.T) {
 	if slices.ContainsFunc(copied[1:], func(name string) bool { return r.copies[name][0] != 7 }) {
 		t.Error("a copy lacks the disk's data")
 	}
-	if w := r.machine.Warnings; len(w) != 1 || !strings.Contains(w[0], "--exclude vda") || len(r.result.Definition.Disks) != len(copied) {
+	if w := r.machine.Uncopied; len(w) != 1 || !strings.Contains(w[0], "--exclude vda") || len(r.result.Definition.Disks) != len(copied) {
 		t.Errorf("warnings %q, definition %+v", w, r.result.Definition)
 	}
 }

@@ -102,7 +102,7 @@ func (h Host) caution(d Disk) string {
 	fabric := slices.ContainsFunc(h.glob(dir, "device/nvme*/transport"), func(p string) bool { return h.text(p) != "pcie" })
 	switch {
 	case fabric || on("/session", "/rport-", "/nvme-fabrics/", "/rbd/"):
-		return "it is attached over a storage network, where other hosts may write to it unnoticed"
+		return onStorageNetwork
 	case h.number(dir, "removable") == 1 || on("/usb"):
 		return "it is removable"
 	case h.number(dir, "ro") == 1:
@@ -111,6 +111,12 @@ func (h Host) caution(d Disk) string {
 
 	return ""
 }
+
+const onStorageNetwork = "it is attached over a storage network, where other hosts may write to it unnoticed"
+
+// IsMedium reports whether the disk is removable or read-only, and so no part of the server's own
+// storage.
+func (d Disk) IsMedium() bool { return d.Caution != "" && d.Caution != onStorageNetwork }
 
 // DeviceName returns the kernel's name for a path such as /dev/sda or /dev/disk/by-id/..., or "" if
 // there is no such block device.

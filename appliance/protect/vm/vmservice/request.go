@@ -150,7 +150,7 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 		var err error
 		found, err = vm.Check(ctx, config, true)
 		if err == nil && !in.PlainCopy && s.adoptions[machine] == nil { // the rounds of an adopted machine report a new disk
-			err = s.checkPlainCopy(machine, found.Encrypted)
+			err = s.checkPlainCopy(ctx, machine, found.Encrypted)
 		}
 		if err != nil {
 			return api.Protection{}, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, in.Name, err)

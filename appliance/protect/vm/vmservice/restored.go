@@ -122,7 +122,9 @@ func (s *Service) newSource(machine string, r record, save *saving) *vm.Source {
 		r.Exclude = slices.Concat(r.Exclude, save.lost)
 	}
 	source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
-	source.CheckEncrypted = func(disks []string) error { return s.checkPlainCopy(machine, disks) }
+	source.CheckEncrypted = func(ctx context.Context, disks []string) error {
+		return s.checkPlainCopy(ctx, machine, disks)
+	}
 	return source
 }
 
