@@ -123,6 +123,10 @@ func TestRevokedStaysOut(t *testing.T) {
 	wantErr(t, c.ask(operator, "Rights/Revoke", &rpc.RevokeRequest{Name: "gw"}), nil)
 	wantErr(t, g.open(false), rpc.ErrRevoked)
 
+	if _, err := enroll.Enroll(t.Context(), c.token("gateway", "", time.Minute), "gw", key); err == nil {
+		t.Fatal("a token for anybody gave the name of a revoked gateway")
+	}
+
 	reply, err := enroll.Enroll(t.Context(), c.token("gateway", "gw", time.Minute), "gw", key)
 	if err != nil {
 		t.Fatal(err)

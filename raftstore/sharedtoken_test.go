@@ -30,6 +30,7 @@ func TestTokenForNewGateways(t *testing.T) {
 	asNode.Role = "node"
 	refused("a node", asNode, "n2")
 	refused("a second gateway of one name", token, "a")
+	refused("that name with a token for anybody", c.token("gateway", "", time.Hour), "a")
 	refused("that name with a later token", c.token("gateway", enroll.NewGateways, time.Hour), "a")
 
 	if _, err := enroll.Enroll(t.Context(), token, "b", c.ca.NewKey()); err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
@@ -124,7 +123,7 @@ func (e *Enrolment) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.K
 	case k.Role == rights.Node:
 		return e.freeForNode(ctx, k.Name, token)
 	case k.Role == rights.Gateway && token.Name == "":
-		return e.freeForGateway(ctx, k.Name)
+		return e.checkNewGateway(k.Subject)
 	}
 
 	return nil
@@ -148,18 +147,6 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 			shell.Step("its replacement needs a token for that name", "weir cluster token --role node --name "+shell.Word(name)))
 	}
 
-	return nil
-}
-
-// freeForGateway rejects a name that would give access to a group whose gateway is online. Access
-// to groups is by gateway name.
-func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
-	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.OwnedBy(name) }) {
-		if e.reports.Contact(ctx, g.GatewayName).State == contact.Online {
-			return fmt.Errorf("%w: the name %s gives access to group %s, whose gateway is running; %s", rpc.ErrExists, name, rights.Title(g),
-				shell.Step("choose another name, or get a token for that one", "weir cluster token --role gateway --name "+shell.Word(name)))
-		}
-	}
 	return nil
 }
 

@@ -83,17 +83,22 @@ func (e *Enrolment) ownToken(presented meta.TokenHash, newcomer meta.Key) (meta.
 		return t.Hash, nil // its reply was lost
 	}
 
-	if consensus.View(e.raft, func(st *meta.State) bool { return knowsGateway(st, newcomer.Subject) }) {
-		return t.Hash, fmt.Errorf("%w: the cluster already has a gateway %s; %s", rpc.ErrExists, t.Name,
-			shell.Step("choose another name, or get a token that replaces it", "weir cluster token --role gateway --name "+shell.Word(t.Name)))
-	}
-
-	if exists {
-		return t.Hash, nil
+	if err := e.checkNewGateway(newcomer.Subject); err != nil || exists {
+		return t.Hash, err
 	}
 
 	_, err := e.raft.Propose(&meta.AddToken{Token: t, Now: now})
 	return t.Hash, err
+}
+
+// checkNewGateway rejects the name of a gateway that the cluster knows, whether it runs or not,
+// because the name gives access to that gateway's groups.
+func (e *Enrolment) checkNewGateway(gateway meta.Subject) error {
+	if !consensus.View(e.raft, func(st *meta.State) bool { return knowsGateway(st, gateway) }) {
+		return nil
+	}
+	return fmt.Errorf("%w: the cluster already has a gateway %s; %s", rpc.ErrExists, gateway.Name,
+		shell.Step("choose another name, or get a token that replaces it", "weir cluster token --role gateway --name "+shell.Word(gateway.Name)))
 }
 
 // knowsGateway also looks at the tokens, because a new cluster does not list keys yet.

@@ -40,10 +40,6 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 	}
 
 	s.deleted[g.id] = g.founder()
-	if s.Level() >= LevelProtection && g.founder() != "" && g.founder() != g.gatewayName && g.gatewayName != "" {
-		s.lastOwners[g.gatewayName] = true
-	}
-
 	delete(s.groups, g.id)
 	delete(s.Members.preferred, g.id)
 	delete(s.rules, g.id)

@@ -48,8 +48,8 @@ func TestDeleteGroup(t *testing.T) {
 	c.refused(late, rpc.ErrDenied)
 	c.refused(&OpenSession{Group: g, Gateway: id(1)}, rpc.ErrDenied)
 
-	if c.s.GroupCount() != 0 || c.s.MayReplace("gw", "other") {
-		t.Errorf("%d groups are left, or their gateway may take those of others now", c.s.GroupCount())
+	if c.s.GroupCount() != 0 {
+		t.Errorf("%d groups are left", c.s.GroupCount())
 	}
 }
 

@@ -18,7 +18,7 @@ func (s *State) GroupMetadata() *State {
 	c.upgrade, c.minimum, c.Pins.byID = s.upgrade, s.minimum, cloneMap(s.Pins.byID)
 	c.defaults, c.rules, c.quotas = s.defaults, cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
-	c.hosts, c.deleted, c.lastOwners = cloneMap(s.hosts), cloneMap(s.deleted), cloneMap(s.lastOwners)
+	c.hosts, c.deleted = cloneMap(s.hosts), cloneMap(s.deleted)
 	c.leafKey = s.leafKey
 
 	for id, g := range s.groups {

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -86,20 +85,6 @@ func (s *State) HasOwned(id ident.GroupID, gateway string) bool {
 // OwnedBy returns the groups for which HasOwned is true.
 func (s *State) OwnedBy(gateway string) []Group {
 	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasOwned(g.ID, gateway) })
-}
-
-// MayReplace reports whether a gateway may take over the groups of owner without a grant. That
-// right ends when the gateway has data of its own: a group with a point that it created or deleted,
-// or one that owner has never held. A gateway that has taken one group of owner may therefore take
-// the others, but no group of a third gateway.
-func (s *State) MayReplace(gateway, owner string) bool {
-	for id, g := range s.groups {
-		founder := g.founder()
-		if founder == gateway || founder != "" && s.HasOwned(id, gateway) && founder != owner && !s.HasOwned(id, owner) {
-			return false
-		}
-	}
-	return !s.lastOwners[gateway] && !slices.Contains(slices.Collect(maps.Values(s.deleted)), gateway)
 }
 
 // SetOwners sets the ownership history of a group. It is rejected if a session has been granted

@@ -82,7 +82,7 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 		}
 	}
 
-	if h.MayReplace("a", "b") || !h.MayReplace("b", "a") || !h.HasOwned(groupID(1), "a") || h.HasOwned(groupID(1), "c") {
+	if h.Founder(groupID(1)) != "a" || !h.HasOwned(groupID(1), "a") || h.HasOwned(groupID(1), "c") {
 		t.Errorf("holders are %+v", h.groups[groupID(1)].owners)
 	}
 }
@@ -125,7 +125,7 @@ func TestRightsLast(t *testing.T) {
 	}
 
 	for name, s := range states {
-		if s = h.reread(s); !s.HasOwned(groupID(1), "a") || !s.HasOwned(groupID(1), "b") || s.MayReplace("a", "b") || !s.Roster().Closed(KeyHash{7}) {
+		if s = h.reread(s); !s.HasOwned(groupID(1), "a") || !s.HasOwned(groupID(1), "b") || s.Founder(groupID(1)) != "a" || !s.Roster().Closed(KeyHash{7}) {
 			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].owners, s.Roster().Closed(KeyHash{7}))
 		}
 
@@ -159,49 +159,6 @@ func TestRecoveryKeepsACutover(t *testing.T) {
 			if s, err = r.State(); err != nil || s.HasNoWriter(groupID(1)) != cutOver {
 				t.Fatalf("left is not %v: %v", cutOver, err)
 			}
-		}
-	}
-}
-
-func TestRightToReplaceEndsWithData(t *testing.T) {
-	deleteGroup := func(h handedAround) { h.do(&DeleteGroup{Group: groupID(1), Term: h.groups[groupID(1)].term}) }
-	for _, c := range []struct {
-		name     string
-		history  func(h handedAround)
-		ofA, ofB bool // whether gateway c may take over the groups of gateway a, and those of the unrelated gateway b
-	}{
-		{"it is new", func(handedAround) {}, true, true},
-		{"it has a group without a point", func(h handedAround) {
-			h.do(&OpenSession{Group: groupID(2), GroupName: "main", Gateway: ident.UUID{3}, GatewayName: "c"})
-		}, true, true},
-		{"it has replaced a", func(h handedAround) { h.take("c", 3, "") }, true, false},
-		{"a has taken the group back", func(h handedAround) {
-			h.take("c", 3, "")
-			h.take("a", 1, "main")
-		}, true, false},
-		{"it has deleted the group of a", func(h handedAround) {
-			h.do(&Upgrade{Level: LevelProtection})
-			h.take("c", 3, "")
-			deleteGroup(h)
-		}, false, false},
-		{"it has deleted that group beside older nodes, which cannot read the record", func(h handedAround) {
-			h.do(&Upgrade{Level: LevelDeltas})
-			h.take("c", 3, "")
-			deleteGroup(h)
-		}, true, true},
-		{"it has created a group with a point", func(h handedAround) {
-			h.do(&OpenSession{Group: groupID(2), GroupName: "main", Gateway: ident.UUID{3}, GatewayName: "c"})
-			first := chain.Commit{Group: groupID(2), Timeline: ident.Timeline{UUID: ident.UUID{2}}, First: 1, End: 1}
-			h.do(&Commit{Group: groupID(2), Term: 1, Data: first.Encode()})
-		}, false, false},
-	} {
-		h := newHandedAround(t)
-		c.history(h)
-		for _, cmd := range h.UnsavedOwners() {
-			h.do(cmd)
-		}
-		if s := h.reread(h.Clone()); s.MayReplace("c", "a") != c.ofA || s.MayReplace("c", "b") != c.ofB {
-			t.Errorf("%s: may replace a: %v, b: %v; want %v, %v", c.name, s.MayReplace("c", "a"), s.MayReplace("c", "b"), c.ofA, c.ofB)
 		}
 	}
 }

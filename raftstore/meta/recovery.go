@@ -230,7 +230,6 @@ func (s *State) recoverGroups(input *RecoveryInput, listed manifestSummary) erro
 	known := describe(listed.byGroup, input.Saved)
 	for _, saved := range input.Saved {
 		maps.Copy(s.deleted, saved.deleted)
-		maps.Copy(s.lastOwners, saved.lastOwners)
 	}
 
 	// The node may still store points of a deleted group, which must not bring the group back.

@@ -45,8 +45,8 @@ func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 }
 
 // MayOpen checks that a gateway may open a session: it must expect this cluster, and must own the
-// group or be taking it over. A group that was recovered without an owner (see RecoveryInput) is
-// open to any gateway that continues its history. The errors are ErrForeign, ErrOwned, ErrNoQuorum
+// group or be taking it over. A group that was recovered without an owner (see RecoveryInput) has
+// no owner to compare with. The errors are ErrForeign, ErrOwned, ErrNoQuorum
 // and ErrBadRequest.
 func (s *State) MayOpen(m *OpenSession) error {
 	if m.Group.IsZero() || m.Gateway.IsZero() {

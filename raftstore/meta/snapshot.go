@@ -128,10 +128,6 @@ func (s *State) writeRecords(e *recordWriter) {
 		e.record(recordDeleted, (&deletedGroup{id, s.deleted[id]}).code)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(s.lastOwners)) {
-		e.record(recordLastOwner, func(c *coder) { c.text(&name, MaxTextBytes) })
-	}
-
 	for _, d := range s.Disks.All() {
 		e.record(recordDisk, d.code)
 	}
@@ -432,10 +428,8 @@ func (b *builder) take(typ byte, c *coder) error {
 		var d deletedGroup
 		d.code(c)
 		b.s.deleted[d.id] = d.founder
-	case recordLastOwner:
-		var name string
-		c.text(&name, MaxTextBytes)
-		b.s.lastOwners[name] = true
+	case recordLastOwner: // only earlier releases write it
+		c.text(new(string), MaxTextBytes)
 	case recordDisk:
 		var d Disk
 		d.code(c)

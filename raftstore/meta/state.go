@@ -42,10 +42,6 @@ type State struct {
 	ballots  map[string]Ballot        // by gateway name
 	hosts    map[Subject]hostEntry
 
-	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty
-	// below LevelProtection.
-	lastOwners map[string]bool
-
 	metadataVersion uint64 // see MetadataVersion; not part of a snapshot
 }
 
@@ -102,7 +98,6 @@ func (s *State) Clone() *State {
 	c.Disks.byID = cloneMap(s.Disks.byID)
 	c.Pins.byID = cloneMap(s.Pins.byID)
 	c.deleted = cloneMap(s.deleted)
-	c.lastOwners = cloneMap(s.lastOwners)
 	c.ballots = cloneMap(s.ballots)
 	c.hosts = cloneMap(s.hosts)
 	c.rules = cloneMap(s.rules)

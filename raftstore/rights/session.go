@@ -66,18 +66,16 @@ func mayOpen(s *meta.State, c Call) error {
 	switch {
 	case err == nil && (r.GetTakeover() || string(r.GetGateway()) == string(g.Gateway[:])) && staysWithHolder(s, g, c):
 		return &Taken{g.GatewayName, fmt.Errorf("%w: %s cannot take over group %s, because gateway %s is online and still protects its machine; %s",
-			denial(r), name, Title(g), g.GatewayName, shell.Step("first run on "+g.GatewayName, "weir protect stop "+shell.Word(g.Name)))}
+			denial(g, r), name, Title(g), g.GatewayName, shell.Step("first run on "+g.GatewayName, "weir protect stop "+shell.Word(g.Name)))}
 	case err != nil || s.HasOwned(g.ID, name) || mayFollow(s, g, name):
 		return err
 	case g.GatewayName == "" && g.Head.IsZero():
 		return nil // a recovery has kept only its point numbers, so it is like a new group
-	case g.GatewayName == "" && s.MayReplace(name, ""):
-		return nil // a recovery has lost the owner's name, so only a gateway with other data is known to be foreign
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
 	}
 
-	return fmt.Errorf("%w: %s cannot take over group %s, which was not granted to it; %s", denial(r), name, Title(g),
+	return fmt.Errorf("%w: %s cannot take over group %s, which was not granted to it; %s", denial(g, r), name, Title(g),
 		shell.Step("to allow that, run on a provider node", "weir group grant "+shell.Word(Title(g))+" --to "+shell.Word(name)))
 }
 
@@ -99,9 +97,10 @@ func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetA
 
 // denial returns the kind of error for a denied takeover. It depends on how the gateway should
 // react: rpc.ErrDenied aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts
-// read-only.
-func denial(r *rpc.OpenSessionRequest) error {
-	if restores(r) {
+// read-only. If a recovery has lost the owner's name, nobody else writes to the group, so the
+// gateway keeps serving its hosts, and retries until it has the grant.
+func denial(g meta.Group, r *rpc.OpenSessionRequest) error {
+	if restores(r) || g.GatewayName == "" {
 		return rpc.ErrDenied
 	}
 	return rpc.ErrOwned

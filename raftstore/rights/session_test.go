@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
+func TestGroupWithoutOwnerNeedsAGrant(t *testing.T) {
 	first, second := ident.GroupID{UUID: ident.UUID{1}}, ident.GroupID{UUID: ident.UUID{2}}
 	r := meta.RecoveryInput{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
 	for _, g := range []ident.GroupID{first, second} {
@@ -19,14 +19,20 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 	}
 
 	s, err := r.State()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	grant, err := s.Grant(second, "b", false)
 	if err == nil {
-		err = s.Apply(2, meta.Encode(&meta.OpenSession{Group: first, Gateway: ident.UUID{9}, GatewayName: "a"})).Err
+		err = s.Apply(2, meta.Encode(grant)).Err
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for name, want := range map[string]error{"a": rpc.ErrOwned, "b": nil} {
+	// The refusal is not rpc.ErrOwned, which would make the volumes of the true owner read-only.
+	for name, want := range map[string]error{"a": rpc.ErrDenied, "b": nil} {
 		c := Call{Caller: meta.Subject{Role: Gateway, Name: name}, Request: &rpc.OpenSessionRequest{Group: second.UUID[:], GatewayName: name}}
 		if err := mayOpen(s, c); !errors.Is(err, want) {
 			t.Errorf("gateway %s: %v, want %v", name, err, want)
