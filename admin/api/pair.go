@@ -121,7 +121,7 @@ var PairDiffersAction = Steps(Step("check the primary's volumes against their bl
 	"then restart the gateway on the secondary, which replaces what differs with the primary's data")
 
 // PairJoinAction is the advice for a pair that waits for its secondary.
-var PairJoinAction = Steps(Step("on the second computer, run", "weir setup source TOKEN"),
+var PairJoinAction = Steps(Step("on the second computer, run", "weir setup source - <<< TOKEN"),
 	Step("without the Debian package, run instead", "weir pair join TOKEN --data DIR"))
 
 // PairInit asks a gateway to accept a partner.

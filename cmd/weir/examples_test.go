@@ -12,7 +12,7 @@ import (
 
 var (
 	// afterArguments matches a comment or a redirection at the end of an example.
-	afterArguments = regexp.MustCompile(` +[#<>] .*`)
+	afterArguments = regexp.MustCompile(` +([#<>]|<<<) .*`)
 	shellWord      = regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
 )
 

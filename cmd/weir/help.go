@@ -19,7 +19,7 @@ The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
 
 // lifeExamples follow a volume from the set-up to its return after a failover.
 const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
-  weir setup source TOKEN               # on the gateway, gw1, like the next six
+  weir setup source - <<< TOKEN         # on the gateway, gw1, like the next six
   weir volume create db 20G --protect   # a replicated volume with a standby disk
   weir volume attach db                 # prints the steps for a host
   weir status                           # is everything protected?

@@ -83,6 +83,17 @@ func Ask(c *cobra.Command, q *question.Question) error {
 	})
 }
 
+// ReadFromTerminal lets a command ask questions after it has consumed its standard input. It does
+// nothing without a controlling terminal. The caller must call done.
+func ReadFromTerminal(c *cobra.Command) (done func()) {
+	terminal, err := os.Open("/dev/tty")
+	if err != nil {
+		return func() {}
+	}
+	c.SetIn(terminal)
+	return func() { _ = terminal.Close() }
+}
+
 // AtTerminal reports whether a user can see and answer a question.
 func AtTerminal(c *cobra.Command) bool {
 	in, isFile := c.InOrStdin().(*os.File)

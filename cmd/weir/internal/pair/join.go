@@ -27,7 +27,7 @@ func joinCommand() *cobra.Command {
 		Args:              cli.TokenArgs(cobra.ExactArgs(1)),
 		ValidArgsFunction: cli.Complete(cli.FreeText),
 		Long: "Run it on the second machine, before its gateway has started for the first time. The data directory must be empty.\n" +
-			"With the Debian package, run weir setup source TOKEN instead, which also copies the settings and starts the service.\n" +
+			"With the Debian package, run weir setup source - <<< TOKEN instead, which also copies the settings and starts the service.\n" +
 			"The secondary gets the primary's identity and certificate, so it does not join the provider cluster itself.\n" +
 			"If TOKEN is -, it is read from the standard input, which keeps it out of the process list.",
 		Example: "  weir pair join - --data /srv/weir < token.txt",
@@ -67,7 +67,7 @@ func joinCommand() *cobra.Command {
 // startAdvice says how to start the gateway of a data directory that has just joined.
 func startAdvice(data string) string {
 	if filepath.Clean(data) == service.Gateway.Data() && service.Manageable() {
-		return api.Step("To take the primary's settings and start the service, run with the same token", "weir setup source TOKEN")
+		return api.Step("To take the primary's settings and start the service, run with the same token", "weir setup source - <<< TOKEN")
 	}
 	return api.Step("Start its gateway with the same settings as the primary. It then copies the primary's data",
 		shell.Join("weir", "gateway", "--data", data))

@@ -50,7 +50,7 @@ func initCommand() *cobra.Command {
 			t, err := client.Do(c.Context(), d, calls.InitPair, in)
 			if err == nil && !r.JSON { // to standard error, so that a script can capture the token
 				fmt.Fprintf(c.ErrOrStderr(), "This gateway now also serves hosts at %s. The token is valid until %s.\n"+
-					"On the second machine, run:\n  weir setup source TOKEN\n"+
+					"On the second machine, run:\n  weir setup source - <<< TOKEN\n"+
 					"Without the Debian package, run instead:\n  weir pair join TOKEN --data DIR\n", t.Address, t.Expires.Local().Format(time.DateTime))
 			}
 			return t, err

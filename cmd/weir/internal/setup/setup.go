@@ -55,9 +55,10 @@ func Command() *cobra.Command {
 		Short: "Prepare this computer to serve volumes, and to protect its VMs",
 		Args:  cli.TokenArgs(cobra.MaximumNArgs(1)),
 		RunE:  o.source,
-		Long: "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input.\n" +
+		Long: "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input,\n" +
+			"which keeps it out of the process list and the log of sudo.\n" +
 			"With a token from weir pair init, the gateway becomes the secondary of that pair, and takes the primary's settings and hooks." + common,
-		Example:           "  weir setup source TOKEN\n  weir setup source --dry-run",
+		Example:           "  weir setup source - <<< TOKEN\n  weir setup source --dry-run",
 		ValidArgsFunction: cli.Complete(cli.FreeText),
 	}
 
@@ -68,7 +69,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "setup",
 		Short:   "Prepare a computer at the standby site or the source site",
-		Example: "  weir setup standby\n  weir setup source TOKEN",
+		Example: "  weir setup standby\n  weir setup source - <<< TOKEN",
 	}
 
 	f := c.PersistentFlags()
@@ -118,7 +119,7 @@ func (o *options) standby(c *cobra.Command, _ []string) error {
 		showConsoles(p, c.CommandPath(), setup.StandbyConsoles(c.Context()))
 		p.Line("This standby host is ready. Firewalls must let the source hosts connect to %s.", strings.Join(addresses, " and "))
 		p.Line("Run this line on each source host before %s, and keep it secret:", output.Time(token.Expires))
-		p.Line("  weir setup source %s", shell.Word(token.Token))
+		p.Line("  weir setup source - <<< %s", shell.Word(token.Token)) // sudo logs arguments, but not the input
 	})
 }
 
@@ -127,6 +128,9 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 	if len(args) > 0 {
 		if token, err = cli.TokenArgument(c.InOrStdin(), args[0]); err != nil {
 			return err
+		}
+		if args[0] == "-" {
+			defer cli.ReadFromTerminal(c)()
 		}
 	}
 
