@@ -3,7 +3,6 @@ package restoregroup
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -90,46 +89,7 @@ func contentEnd(path string, volumeSize, size int64) (int64, error) {
 		return end, err
 	}
 
-	end, err := btrfsEnd(disk)
-	if err != nil || end > 0 {
-		return end, err
-	}
-
-	for _, replay := range []bool{false, true} { // only the first lists doubtful file systems, and only the second logical volumes
-		found, err := layout.Find(disk, size, replay, nil)
-		if err != nil {
-			return 0, err
-		}
-
-		for _, system := range found.Systems {
-			system.OnVolume(0, system.Size(), func(_, off, n int64) { end = max(end, off+n) })
-		}
-
-		for _, volume := range found.Images {
-			if volume.Why != "" {
-				continue
-			}
-			for _, run := range volume.OnVolume() {
-				end = max(end, run.Off+run.Len)
-			}
-		}
-	}
-
-	return end, nil
-}
-
-// btrfsEnd returns the size that Btrfs uses of a device, or 0 if the device has no Btrfs.
-func btrfsEnd(disk diskView) (int64, error) {
-	const (
-		superblock  = 64 << 10
-		magic       = 0x40
-		deviceBytes = 0xd1
-	)
-	var b [512]byte
-	if err := disk.ReadAt(b[:], superblock); err != nil || !bytes.HasPrefix(b[magic:], []byte("_BHRfS_M")) {
-		return 0, err
-	}
-	return int64(binary.LittleEndian.Uint64(b[deviceBytes:])), nil
+	return layout.SystemsEnd(disk, size)
 }
 
 // luksEnd returns size if the device is encrypted with LUKS and has data beyond volumeSize, and

@@ -158,6 +158,37 @@ func TestRawDiskNeedsEvidence(t *testing.T) {
 	}
 }
 
+func TestTruncatedDiskIsRefused(t *testing.T) {
+	const gpt = "truncate -s 32M d; printf 'label: gpt\\n,24M\\n' | sfdisk -q d"
+	for name, create := range map[string]string{
+		"sfdisk":    gpt,
+		"mkfs.ext4": "mkfs.ext4 -q d 25M",
+		"mkfs.xfs":  "truncate -s 300M d; mkfs.xfs -q -l size=64m d",
+		"mkntfs":    "truncate -s 25M d; mkntfs -qFQ d",
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Need(t, name, "qemu-img")
+			s := newSample(t)
+			s.sh(t, create+"; head -c 12M d >half.raw; gzip -1 <half.raw >half.img.gz; qemu-img convert -O qcow2 half.raw half.qcow2")
+			for _, half := range []string{"half.raw", "half.img.gz", "half.qcow2"} {
+				s.refused(t, half, "only a part of a disk")
+			}
+
+			accepted := map[string]string{"d": "", "half.raw": "raw", "half.qcow2": "qcow2"}
+			if create == gpt {
+				s.sh(t, "head -c 25M d >trimmed.raw")
+				accepted["trimmed.raw"] = ""
+			}
+			for file, format := range accepted {
+				src, err := Open(t.Context(), filepath.Join(s.dir, file), format, false)
+				if err != nil || src.Close() != nil {
+					t.Errorf("%s with the format %q: %v", file, format, err)
+				}
+			}
+		})
+	}
+}
+
 func TestUEFIVariablesAreARawDisk(t *testing.T) {
 	const variables = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 	if _, err := os.Stat(variables); err != nil {

@@ -1,14 +1,10 @@
 package importer
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math"
 	"regexp"
-	"slices"
 
 	"github.com/weirstor/weir/classify/fs/layout"
-	"github.com/weirstor/weir/intercept/diskimage"
 )
 
 var (
@@ -35,27 +31,44 @@ func checkRaw(name string, src Source) error {
 			"copy or download it again, or give --format raw with the unpacked file if it is a raw disk", ErrSource, name)
 	}
 
-	start := make(diskStart, min(src.Size(), diskStartBytes))
-	if err := src.ReadAt(start, 0); err != nil {
-		return err
-	}
-
-	found, err := layout.Survey(start, src.Size())
+	start, err := readStart(src)
 	if err != nil {
 		return err
 	}
 
-	switch {
-	case start.partitionsEnd() > src.Size():
-		return fmt.Errorf("%w: the partitions in %s end beyond the file, so it is probably only a part of a disk; "+
-			"import the whole disk, or give --format raw to import this file as it is", ErrSource, name)
-	case found.Name() == "" && !start.hasContentID() && !start.isFirmwareVolume():
+	found, err := layout.Survey(start, anySize)
+	if err == nil && found.Name() == "" && !start.hasContentID() && !start.isFirmwareVolume() {
 		return fmt.Errorf("%w: %s has no partition table or file system that Weir knows, and is not named like a raw disk; "+
 			"if it is a backup or an image of another product, export the disk from it first, and if it is a raw disk, give --format raw",
 			ErrSource, name)
 	}
-	return nil
+	return err
 }
+
+// checkComplete returns ErrSource if a disk ends before its last partition or, without a partition
+// table, before its file system. A missing backup of a GPT is accepted, because images are often
+// cut off after their last partition.
+func checkComplete(name string, src Source) error {
+	start, err := readStart(src)
+	if err != nil {
+		return err
+	}
+
+	table, err := layout.ReadTable(start, anySize)
+	end := table.PartitionsEnd
+	if err == nil && end == 0 {
+		end, err = layout.SystemsEnd(start, anySize)
+	}
+
+	if err == nil && end > src.Size() {
+		return fmt.Errorf("%w: %s has %d bytes, but its partitions or its file system need %d, so it is only a part of a disk; "+
+			"copy or download the whole disk, or name its format, as in --format raw, to import it as it is", ErrSource, name, src.Size(), end)
+	}
+	return err
+}
+
+// anySize is larger than any disk. Package layout skips whatever does not fit into the given size.
+const anySize = 1 << 56
 
 // diskStartBytes covers the partition tables, and the headers of file systems and volume managers.
 const diskStartBytes = 2 << 20
@@ -63,29 +76,15 @@ const diskStartBytes = 2 << 20
 // diskStart is the start of a disk, followed by zeroes. A packed source cannot be read at random.
 type diskStart []byte
 
+func readStart(src Source) (diskStart, error) {
+	start := make(diskStart, min(src.Size(), diskStartBytes))
+	return start, src.ReadAt(start, 0)
+}
+
 // ReadAt implements fs.View.
 func (d diskStart) ReadAt(p []byte, off int64) error {
 	clear(p[copy(p, d[min(off, int64(len(d))):]):])
 	return nil
-}
-
-// partitionsEnd returns the least size of a disk with this MBR, or 0 if there is no MBR. The
-// protective MBR of a GPT covers the whole disk. Package layout skips partitions that do not fit.
-func (d diskStart) partitionsEnd() (end int64) {
-	if len(d) < diskimage.Sector || d[510] != 0x55 || d[511] != 0xaa {
-		return 0
-	}
-
-	for entry := range slices.Chunk(d[446:510], 16) {
-		first, sectors := binary.LittleEndian.Uint32(entry[8:]), binary.LittleEndian.Uint32(entry[12:])
-		if entry[0]&0x7f != 0 { // boot code of a file system
-			return 0
-		}
-		if entry[4] != 0 && sectors != math.MaxUint32 { // some tools write that for any size
-			end = max(end, (int64(first)+int64(sectors))*diskimage.Sector)
-		}
-	}
-	return end
 }
 
 func (d diskStart) hasContentID() bool {

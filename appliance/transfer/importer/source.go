@@ -62,7 +62,7 @@ type Options struct {
 	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
 
 	InPlace  bool // refuse a disk that would have to be unpacked
-	Verified bool // the source was accepted before: skip the checksums in an archive, and the proof that a file is a raw disk
+	Verified bool // the source was accepted before: skip the checksums in an archive, and the proof that a file is a whole raw disk
 
 	// Sampling accepts a disk that is in use, takes no lock, and skips the checks that read all of
 	// an image's tables. The content may be inconsistent, so it must not be copied.
@@ -93,6 +93,19 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 		return nil, fmt.Errorf("%w: %q is neither an NBD URI nor an absolute path", ErrSource, place)
 	}
 
+	src, err := o.openLocal(ctx, place)
+	if err != nil || format != "" || o.Verified {
+		return src, err
+	}
+	if err := checkComplete(place, src); err != nil {
+		return nil, errors.Join(err, src.Close())
+	}
+	return src, nil
+}
+
+// openLocal is Open for an absolute path, without the check of the disk's size.
+func (o Options) openLocal(ctx context.Context, place string) (Source, error) {
+	format := o.Format
 	place, member := Split(place)
 	if flatPart.MatchString(cmp.Or(member, place)) && format == "" {
 		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(cmp.Or(member, place)))

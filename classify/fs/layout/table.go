@@ -13,6 +13,8 @@ type Table struct {
 	SectorSize int   // bytes; 0 if there is no table
 	BootCode   bool  // the first sector has code for the BIOS
 	End        int64 // the offset after the last partition, or after a GPT's backup header
+
+	PartitionsEnd int64 // the offset after the last partition
 }
 
 // ReadTable reads the partition table of a disk of the given size. A disk without one gives no
@@ -36,8 +38,9 @@ func ReadTable(r fs.View, size int64) (t Table, err error) {
 	t.GPT = name == "gpt"
 	for _, p := range parts {
 		t.Types = append(t.Types, p.kind)
-		t.End = max(t.End, p.off+p.len)
+		t.PartitionsEnd = max(t.PartitionsEnd, p.off+p.len)
 	}
+	t.End = t.PartitionsEnd
 
 	if err != nil || !t.GPT {
 		return t, err
