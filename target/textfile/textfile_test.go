@@ -78,11 +78,15 @@ func TestVariables(t *testing.T) {
 	one := Profiles{DefaultProfile: {"ID": "me", "KEY": "a#b=c"}}
 	for text, want := range map[string]Profiles{
 		"ID=me\nKEY=a#b=c": one,
-		"# keys\nexport ID=\"me\"\nexport KEY='a#b=c' # new": one,
-		"[default] ; mine\nid = me ; note\n  key=a#b=c":      one,
-		"$Env:ID=\"me\"\nSET KEY=a#b=c":                      one,
-		"[default]\nid=me\n[profile admin]\nid=root":         {DefaultProfile: {"ID": "me"}, "admin": {"ID": "root"}},
-		"ID=me\nhush": nil,
+		"# keys\nexport ID=\"me\"\nexport KEY='a#b=c' # new":                                       one,
+		"[default] ; mine\nid = me ; note\n  key=a#b=c":                                            one,
+		"$Env:ID=\"me\"\nSET KEY=a#b=c":                                                            one,
+		"[default]\nid=me\n[profile admin]\nid=root":                                               {DefaultProfile: {"ID": "me"}, "admin": {"ID": "root"}},
+		"set ID=me\nset KEY=a#b=c\nREM set ID=old\n@rem ID=old\n:: set ID=old\n// ID=old\n#ID=old": one,
+		"declare -x ID=me\nREMOTE=x":                                                               {DefaultProfile: {"ID": "me", "REMOTE": "x"}},
+		"ID=me\nhush":                                                                              nil,
+		"ID=me\n-- ID=hush":                                                                        nil,
+		"ID=me\n<#\n$Env:ID=hush\n#>":                                                              nil,
 	} {
 		for form, b := range savedForms(text + "\n") {
 			if got, err := Variables(b); !reflect.DeepEqual(got, want) || (err != nil) != (want == nil) ||

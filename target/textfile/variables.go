@@ -1,11 +1,9 @@
 package textfile
 
 import (
-	"errors"
+	"fmt"
 	"regexp"
 	"strings"
-
-	"gopkg.in/ini.v1"
 )
 
 // Profiles holds the variables of a credential file, by profile and then by their name in capitals.
@@ -15,31 +13,37 @@ type Profiles map[string]map[string]string
 // DefaultProfile is the name of the profile that applies unless another is chosen.
 const DefaultProfile = "default"
 
-var comment = regexp.MustCompile(`\s[#;].*`)
+var (
+	disabledLine = regexp.MustCompile(`^(?i:[#;]|::|//|@?rem(\s|$)|$)`)
+	profileLine  = regexp.MustCompile(`^\[\s*(?:profile\s+)?(.*?)\s*\]`)
+	variableLine = regexp.MustCompile(`^(?i:(?:export|readonly|declare\s+-x|@?set)\s+|\$env:)?([\w.-]+)\s*=(.*)$`)
+	comment      = regexp.MustCompile(`\s[#;].*`)
+)
 
 // Variables parses an INI file, such as that of the AWS tools, or the assignments of a shell,
-// systemd, cmd.exe or PowerShell.
+// systemd, cmd.exe or PowerShell. It refuses any other line, which may be a disabled assignment in
+// a form that it does not know.
 func Variables(b []byte) (Profiles, error) {
-	file, err := ini.LoadSources(ini.LoadOptions{
-		KeyValueDelimiters:      "=",
-		IgnoreContinuation:      true,
-		IgnoreInlineComment:     true, // Unquote knows which # is inside quotes
-		PreserveSurroundedQuote: true,
-	}, append([]byte("["+DefaultProfile+"]\n"), Decode(b)...))
-	if err != nil { // its text quotes the line, which may be a secret
-		return nil, errors.New("a line is neither NAME=VALUE nor [PROFILE]")
-	}
+	all, profile := Profiles{}, DefaultProfile
+	for i, line := range strings.Split(string(Decode(b)), "\n") {
+		line = strings.TrimSpace(line)
+		if disabledLine.MatchString(line) {
+			continue
+		}
+		if m := profileLine.FindStringSubmatch(line); m != nil {
+			profile = m[1]
+			continue
+		}
 
-	all := Profiles{}
-	for _, section := range file.Sections() {
-		variables := map[string]string{}
-		for _, key := range section.Keys() {
-			name := key.Name()[strings.LastIndexAny(key.Name(), " \t:")+1:] // without export, set or $Env:
-			variables[strings.ToUpper(name)] = Unquote(key.Value())
+		m := variableLine.FindStringSubmatch(line)
+		if m == nil { // the error does not quote the line, which may be a secret
+			return nil, fmt.Errorf("line %d is neither NAME=VALUE nor [PROFILE]", i+1)
 		}
-		if len(variables) > 0 {
-			all[strings.TrimPrefix(section.Name(), "profile ")] = variables
+
+		if all[profile] == nil {
+			all[profile] = map[string]string{}
 		}
+		all[profile][strings.ToUpper(m[1])] = Unquote(m[2])
 	}
 
 	return all, nil
