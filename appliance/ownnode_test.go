@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // An unusable listen address stops `weir up` on a new system or a cluster node, but not on a system
@@ -50,4 +51,41 @@ func TestUpCanNotListen(t *testing.T) {
 	}
 
 	refused("a node of a cluster")
+}
+
+// TestMinimumRetentionBeginsWithListening opens a used weir up to other computers. A choice that
+// was made before, or with that start, is kept.
+func TestMinimumRetentionBeginsWithListening(t *testing.T) {
+	for choice, want := range map[string]uint32{"none": api.DefaultMinimumDays, "before": 0, "configured": 0} {
+		ctx, c := t.Context(), testConfig(t)
+		c.Listen, c.Volumes = config.Default().Listen, []config.Volume{{Name: "v", Size: 1 << 20}}
+		s, ok := start(t, api.RoleAll, c), ending(t, nil)
+		put(t, s, "v", blockOf(1), 0)
+		ok(s.verifier.Wait(ctx, "v", quiet))
+
+		if choice == "before" {
+			ok(s.API().Locks.SetMinimumRetention(ctx, api.MinimumRetentionSet{}))
+		}
+		stop(t, s)
+
+		c.Listen = testenv.Address(t)
+		if choice == "configured" {
+			first := c
+			first.MinimumDays = 0
+			s = start(t, api.RoleAll, first)
+			testenv.Until(t, "the node's address is stored", func() bool {
+				members, _ := certs.Members(c.Data)
+				return len(members) > 0
+			})
+			stop(t, s)
+		}
+
+		s = start(t, api.RoleAll, c)
+		put(t, s, "v", blockOf(2), 0)
+		ok(s.verifier.Wait(ctx, "v", quiet))
+		if got, err := s.API().Locks.MinimumRetention(ctx); err != nil || got.Days != want {
+			t.Errorf("choice %s: the minimum retention is %d days (%v), want %d", choice, got.Days, err, want)
+		}
+		stop(t, s)
+	}
 }

@@ -254,3 +254,22 @@ func TestFullStoreKeepsHistory(t *testing.T) {
 	testenv.Eventually(t, "the node accepts data again", func() error { return h.gw.put(randomPack(1 << 20)) })
 	h.restoreAll("after freeing the space")
 }
+
+// The minimum retention has locked an earlier point in the same hour.
+func TestNewLockTakesTheNewestPoint(t *testing.T) {
+	c := startRealCluster(t, 1)
+	node := c.clientAs(c.options("n1").TLS)
+	wantErr(t, c.ask(node, "Points/SetMinimumRetention", &rpc.SetMinimumRetentionRequest{Days: minimumDays}), nil)
+
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
+	w.mustOpen()
+
+	for _, step := range []string{"a new lock", "a lock that exists"} {
+		w.epoch("")
+		w.epoch("")
+		reply, err := rpc.NewPointsClient(node).SetLock(w.ctx(), &rpc.SetLockRequest{Group: w.group.UUID[:], Days: 30, QuotaBytes: 16 << 20})
+		if err != nil || reply.GetLockedPoints() != 2 {
+			t.Errorf("%s has %d locked points (%v), want the first point and the newest one at its start", step, reply.GetLockedPoints(), err)
+		}
+	}
+}

@@ -107,6 +107,7 @@ func (n *Node) open() error {
 		Join:                 o.Join,
 		ReplicationFactor:    o.ReplicationFactor,
 		MinimumDays:          o.MinimumDays,
+		WasPrivate:           o.WasPrivate,
 		LeafKey:              o.LeafKey,
 		KeepLast:             o.KeepLast,
 		KeepLastSet:          o.keepLastSet,

@@ -67,6 +67,7 @@ type Options struct {
 	ReplicationFactor int    // for a cluster created here; default 3
 	KeepLast          int    // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
 	MinimumDays       uint32 // minimum retention of a cluster created here; 0: none
+	WasPrivate        bool   // no other computer could join until now, so MinimumDays also applies to an existing cluster
 	PackBytesMax      int64  // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64  // free space at which new packs are refused (see package reserve); 0: no reserve at all
 

@@ -228,7 +228,8 @@ func (ms *Membership) InitCluster() error {
 	}
 
 	// The leader serves no gateway before this returns, so no group is ever without the minimum.
-	if ms.opt.MinimumDays == 0 || !consensus.View(ms.raft, (*meta.State).AwaitsMinimum) {
+	isDue := consensus.View(ms.raft, func(s *meta.State) bool { return s.AwaitsMinimum(ms.opt.WasPrivate) })
+	if ms.opt.MinimumDays == 0 || !isDue {
 		return nil
 	}
 	_, err := ms.raft.Propose(&meta.SetMinimumRetention{Days: ms.opt.MinimumDays})

@@ -25,6 +25,7 @@ type Options struct {
 	Join              []string
 	ReplicationFactor int
 	MinimumDays       uint32
+	WasPrivate        bool
 	LeafKey           leaf.Key
 	KeepLast          int
 	KeepLastSet       bool // KeepLast was set explicitly

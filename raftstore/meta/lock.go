@@ -198,6 +198,20 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
+// TickToLockHead returns the Tick that locks the head of a group at once, or nil if the head is
+// locked or cannot be. A lock takes one point in each hour of its clock, so the Tick ends the
+// present hour. That brings the end of the group's other locks forward by at most an hour.
+func (s *State) TickToLockHead(id ident.GroupID) *Tick {
+	g := s.groups[id]
+	if g == nil || !g.lock.active() || s.Retired(id) {
+		return nil
+	}
+	if head, ok := g.tree.Back(); !ok || !g.usable(head) || g.lock.remainingOf(head.number()) > 0 {
+		return nil
+	}
+	return &Tick{Seconds: uint32(lockHour - g.lock.clock%lockHour), Groups: []TickGroup{{Group: id}}}
+}
+
 // HasLock reports whether a group has a retention lock, or the cluster a minimum retention.
 func (s *State) HasLock(id ident.GroupID) bool {
 	g := s.groups[id]

@@ -28,10 +28,15 @@ func (m *minimumRetention) code(c *coder) {
 // MinimumDays returns the minimum retention of all groups, or 0 if there is none.
 func (s *State) MinimumDays() uint32 { return s.minimum.days }
 
-// AwaitsMinimum reports whether the cluster is new: it has never had a group, and nobody has chosen
-// a minimum retention.
-func (s *State) AwaitsMinimum() bool {
-	return s.minimum.version == 0 && len(s.groups) == 0 && len(s.deleted) == 0
+// AwaitsMinimum reports whether the cluster should get the default minimum retention. That needs a
+// cluster in which nobody has chosen a value, and which has not yet worked for other computers
+// without one: it is new, a recovery has lost all its metadata, or it was private until now.
+func (s *State) AwaitsMinimum(wasPrivate bool) bool {
+	isUsed := len(s.deleted) > 0
+	for _, g := range s.groups {
+		isUsed = isUsed || !g.gateway.IsZero()
+	}
+	return s.minimum.version == 0 && (wasPrivate || !isUsed)
 }
 
 // SetMinimumRetention sets the minimum retention of all present and future groups. A longer one

@@ -125,3 +125,22 @@ func TestStoredMinimum(t *testing.T) {
 		}
 	}
 }
+
+func TestNewLockTakesTheHeadBesideTheMinimum(t *testing.T) {
+	c, g := upgraded(t, Rule{Last: 1}), groupID(1)
+	c.must(&SetMinimumRetention{Days: 7})
+	first := c.commit(1)
+	c.tick(20*time.Minute, 0)
+	head := c.commit(1)
+
+	c.must(&SetLock{Group: g, Days: 30, Quota: 1})
+	c.must(c.s.TickToLockHead(g))
+
+	points := c.s.PointsOf(g)
+	if points.LockedFor(head.Number) != week || points.LockedFor(first.Number) != 30*24*time.Hour-time.Hour {
+		t.Errorf("the head is locked for %v, and the first point for %v", points.LockedFor(head.Number), points.LockedFor(first.Number))
+	}
+	if tick := c.s.TickToLockHead(g); tick != nil {
+		t.Errorf("the clock advances again: %+v", tick)
+	}
+}

@@ -214,6 +214,7 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 		opt.Join = members
 	}
 	if cfg.Listens() {
+		opt.WasPrivate = len(members) == 0
 		return nil
 	}
 

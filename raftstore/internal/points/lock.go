@@ -89,6 +89,16 @@ func (s *LockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 		}
 	}
 
+	// The minimum retention may have used the present hour for an earlier point. Only a new lock
+	// ends that hour, so that repeated calls cannot make the clock run fast.
+	if isNew := !r.GetDryRun() && g.LockDays == 0 && r.GetDays() > 0; isNew {
+		if tick := consensus.View(s.raft, func(st *meta.State) *meta.Tick { return st.TickToLockHead(id) }); tick != nil {
+			if _, err := s.raft.Propose(tick); err != nil {
+				return nil, err
+			}
+		}
+	}
+
 	reply.LockedPoints = consensus.View(s.raft, func(st *meta.State) uint32 { return uint32(len(st.PointsOf(id).Locked())) })
 	return reply, nil
 }
