@@ -32,7 +32,7 @@ func AdviceLines(advice string) (lines []AdviceLine) {
 
 // QuotaAction returns the advice for a group that is at or near its quota.
 func QuotaAction(group string) string {
-	return Step("replication pauses at the quota, and resumes below it; delete snapshots, shorten retention, or raise the quota", "weir group quota "+shell.Word(group)+" BYTES")
+	return Step("replication pauses at the quota, and resumes below it; delete snapshots, shorten retention at a node, or raise the quota", "weir group quota "+shell.Word(group)+" BYTES")
 }
 
 // FullNodeAction is the advice for a machine or group that a full provider node holds up. Only a

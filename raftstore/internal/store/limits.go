@@ -201,7 +201,7 @@ func (s *Store) checkQuota(group ident.GroupID) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: points of group %s hold %d bytes on node %s, %d are allowed; raise the quota, delete snapshots or shorten retention",
+	return fmt.Errorf("%w: points of group %s hold %d bytes on node %s, %d are allowed; raise the quota, delete snapshots or shorten retention at a node",
 		rpc.ErrQuota, name, stored, s.raft.Name(), quota)
 }
 

@@ -44,8 +44,12 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 
 	if !at.Asked.IsZero() { // run twice, the command would delete two points
 		volume, _, _ := strings.Cut(what, "@")
+		sentence := "to delete the last point before that time, run"
+		if !at.Snapshot.LockedUntil.IsZero() { // the attempt of a gateway raises the alert for a break-in
+			sentence += " as root on a provider node"
+		}
 		return api.WithAdvice(fmt.Errorf("%w: a point is not deleted by its time", exit.ErrUsage),
-			api.Step("to delete the last point before that time, run", "weir snapshot delete "+shell.Word(volume+"@"+at.Point)))
+			api.Step(sentence, "weir snapshot delete "+shell.Word(volume+"@"+at.Point)))
 	}
 
 	if err := refuseEarlier(at, yes); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -32,6 +33,8 @@ type deletion struct {
 	LockedTo   time.Time `json:"locked_until,omitzero"`
 	Expires    time.Time `json:"expires,omitzero"`  // of the unnamed points of an idle group; zero if the retention rule only counts points
 	Unknown    string    `json:"unknown,omitempty"` // why the provider's disks and points could not be listed
+
+	nameAtNode string // of the group, if the minimum retention keeps the gateway from deleting its points
 }
 
 // deleteCommand is weir volume delete.
@@ -83,6 +86,12 @@ func deleteVolume(ctx context.Context, d *client.Client, name string, drop bool)
 
 	if listErr == nil {
 		listErr = out.countPoints(ctx, d)
+	}
+
+	// A deletion that the minimum retention refuses raises the alert for a break-in.
+	minimum, err := client.Do(ctx, d, calls.GetMinimumRetention, calls.None{})
+	if err != nil || minimum.Days > 0 {
+		out.nameAtNode = v.GroupID
 	}
 	if listErr != nil {
 		out.Unknown = listErr.Error()
@@ -143,7 +152,7 @@ func showDeletion(p *output.Printer, x deletion) {
 		p.Line("  snapshots among them: %s", api.ShortList(x.Snapshots, 8))
 	}
 	if !x.LockedTo.IsZero() {
-		p.Line("  some are locked until %s, and cannot be deleted before", output.Time(x.LockedTo))
+		p.Line("  some are locked until %s, and do not expire before", output.Time(x.LockedTo))
 	}
 
 	p.Line("the unnamed ones expire as newer points replace them under the group's retention rule")
@@ -157,7 +166,12 @@ func showDeletion(p *output.Printer, x deletion) {
 		api.Step("until then, this command can bring the volume back", "weir restore GROUP/VOLUME --at POINT"),
 		api.Step("to keep a point for longer, name it with", "weir snapshot name GROUP/VOLUME@POINT NAME")))
 
-	p.Line("to free the space now, delete them, which also deletes the other volumes' state at those times:")
-	p.Line("  weir snapshot list %s", shell.Word(x.Group+"/"+x.Volume))
-	p.Line("  weir snapshot delete %s@POINT", shell.Word(x.Group+"/"+x.Volume))
+	group, where := x.Group, ""
+	if x.nameAtNode != "" {
+		group, where = x.nameAtNode, " as root on a provider node"
+	}
+
+	p.Line("to free the space now, delete them%s, which also deletes the other volumes' state at those times:", where)
+	p.Line("  weir snapshot list %s", shell.Word(group+"/"+x.Volume))
+	p.Line("  weir snapshot delete %s@POINT", shell.Word(group+"/"+x.Volume))
 }
