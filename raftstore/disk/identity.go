@@ -26,6 +26,9 @@ func RecordedVolume(path string) (ident.VolumeID, error) {
 // Unwritten reports whether it is certain that a raw file was detached with the volume v as it is
 // at the point p, and that no program has written to it since. Damage of the medium does not count
 // as a write. The caller must keep other programs from opening the file.
+//
+// A file that was detached at another point with the same state hash counts too. Such a match can
+// be forged, so whoever uses the content must check each block against the leaves of p.
 func Unwritten(path string, p ident.Point, v chain.VolumeState) bool {
 	name := (&records{spec: Spec{Kind: Raw, Place: path}}).sidecarPath()
 	side, _ := loadSidecar(vfs.Default, name) // a damaged sidecar proves nothing

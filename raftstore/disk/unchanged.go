@@ -40,9 +40,7 @@ func (d *Disk) loadSidecar() (*sidecar, error) {
 	stored := from.Point
 	from.Point, from.Number, err = d.opt.Successor(from.Point, from.Number, side.Volume, from.Size, from.State)
 
-	if from.Point != stored {
-		d.needsFullCheck = d.needsFullCheck || from.State == leaf.State{} // release 0.1.0 stores zero for any content
-	}
-
+	// An equal state hash does not prove equal content, so the disk is compared with the successor.
+	d.needsFullCheck = d.needsFullCheck || from.Point != stored
 	return side, err
 }
