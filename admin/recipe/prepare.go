@@ -62,6 +62,9 @@ ExecStop=/bin/sh -c "systemctl is-system-running | grep -q stopping || exit 0; \
 // autostartUnit starts the guests whose autostart has failed. libvirt tries only once, and QEMU
 // waits for a gateway only after its first connection. No order of units can help, because the
 // gateway may be on another computer. A guest that was shut down has another reason than "failed".
+//
+// The same holds for the autostart of a storage pool. A pool that has started before its storage
+// was mounted lists no volumes until it is refreshed. A pool that fails does not matter by itself.
 const autostartUnit = `[Unit]
 Description=Start the guests that have booted before their Weir gateway
 After=libvirtd.service virtqemud.service libvirt-guests.service
@@ -72,6 +75,9 @@ Environment=LC_ALL=C
 Restart=on-failure
 RestartSec=10
 ExecStart=/bin/sh -c "guests=$$(virsh list --autostart --inactive --uuid) || exit 1; \
+  for pool in $$(virsh pool-list --all --autostart --uuid); do \
+    virsh pool-refresh $$pool || virsh pool-start $$pool; \
+  done; \
   failed=0; \
   for guest in $$guests; do \
     virsh domstate --reason $$guest | grep -q failed || continue; \

@@ -54,6 +54,35 @@ func TestGuestStartsAfterALateGateway(t *testing.T) {
 	wants(t, host.Virsh(t, "domstate", "m"), "shut off")
 }
 
+// A guest's image is in a storage pool whose directory is on a volume, and so appears late.
+//
+//weir:extra
+func TestGuestStartsAfterALatePool(t *testing.T) {
+	host, h := virttest.Start(t, ""), newVMHost(t, false)
+	h.libvirt = host.URI
+	dir := filepath.Join(virttest.Dir(t), "pool")
+	host.Virsh(t, "pool-define-as", "late", "dir", "--target", dir)
+	host.Virsh(t, "pool-autostart", "late")
+	host.Define(t, `<domain type="qemu"><name>m</name><memory unit="MiB">64</memory><os><type arch="x86_64">hvm</type></os><devices>
+		<disk type="volume"><source pool="late" volume="m.raw"/><target dev="vda"/></disk></devices></domain>`)
+	host.Virsh(t, "autostart", "m")
+
+	h.must(os.RemoveAll(filepath.Join(host.Dir, "libvirt", "qemu", "run", "autostarted"))) // as a reboot does
+	host.Restart(t)
+	testenv.Until(t, "the autostart has failed", func() bool { return host.Virsh(t, "domstate", "--reason", "m") == "shut off (failed)" })
+
+	// The pool first lacks its directory, and then starts on the empty mount point.
+	steps := weir(t, h.ctx, h.gateway, "volume", "attach", "v", "--for", "libvirt-iscsi")
+	unit := "LC_ALL=C sh " + h.file("unit", unitScript(t, steps, ""))
+	h.bash("if " + unit + "; then exit 1; fi")
+	h.must(os.Mkdir(dir, 0o755))
+	h.bash("if " + unit + "; then exit 1; fi")
+
+	h.must(os.WriteFile(filepath.Join(dir, "m.raw"), make([]byte, 1<<20), 0o666))
+	h.bash(unit)
+	wants(t, host.Virsh(t, "domstate", "m"), "running")
+}
+
 // At the boot of a host, the first of two paths is logged in, and the second is down. The printed
 // unit adds the second one when it is back.
 //

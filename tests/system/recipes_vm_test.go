@@ -179,7 +179,7 @@ func TestPrintedStepsOfLibvirt(t *testing.T) {
 		var secret api.AttachRecipe
 		if chap {
 			secret = h.recipe("libvirt's CHAP secret")
-			h.bash(secret.Lines...)
+			h.bash(slices.Repeat(secret.Lines, 2)...)
 		}
 
 		r := h.recipe("libvirt over iSCSI")
@@ -197,7 +197,7 @@ func TestPrintedStepsOfLibvirt(t *testing.T) {
 
 		h.must(<-written)
 		host.Virsh(t, "destroy", "DOMAIN") // no guest acknowledges the removal of a disk here
-		h.bash(slices.Concat(r.Detach, secret.Detach)...)
+		h.bash(slices.Concat(r.Detach, secret.Detach, secret.Detach)...)
 		h.awaitSessions()
 
 		if left := host.Virsh(t, "dumpxml", "DOMAIN") + host.Virsh(t, "secret-list"); strings.Contains(left, "iscsi") {

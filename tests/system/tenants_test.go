@@ -22,7 +22,6 @@ func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 	s.write(1)
 	s.weir("snapshot", "create", "web@good")
 	locked := s.points()[0]
-	weir(t, s.ctx, node, "cluster", "retention", "8") // this locks the newest point, as the next hour would
 	weir(t, s.ctx, node, "group", "lock", "main", "30", "--quota", "250M")
 
 	timeLike := passSecond(t).Format("2006-01-02T15:04:05")

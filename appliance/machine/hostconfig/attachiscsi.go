@@ -213,7 +213,7 @@ func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) api.AttachRecipe {
 }
 
 // libvirtSecret stores the CHAP secret under the target's name, by which the disk element refers to
-// it.
+// it. libvirt refuses a second secret for one target, so the steps reuse an existing one.
 func (a *attachment) libvirtSecret(iqn string) api.AttachRecipe {
 	r := api.AttachRecipe{
 		ID:         "libvirt-secret",
@@ -221,15 +221,16 @@ func (a *attachment) libvirtSecret(iqn string) api.AttachRecipe {
 		SaveSecret: a.saveSecret(),
 	}
 
+	find := "virsh secret-list | awk -v target=" + shell.Word(iqn) + " '$3 == target { print $1 }'"
 	secret := libvirtxml.Secret{Private: "yes", Usage: &libvirtxml.SecretUsage{Type: "iscsi", Target: iqn}}
 	if text, err := secret.Marshal(); err == nil {
 		oneLine := strings.Join(strings.Fields(text), " ")
 		r.Lines = []string{
-			"uuid=$(virsh secret-define <(echo " + shell.Word(oneLine) + ") | grep -oE '[0-9a-f-]{36}')",
+			"uuid=$(" + find + " | grep . || virsh secret-define <(echo " + shell.Word(oneLine) + ") | grep -oE '[0-9a-f-]{36}')",
 			`virsh secret-set-value "$uuid" --plain --file ` + secretAsFile(a.user)}
 	}
 
-	r.Detach = []string{`virsh secret-undefine "$(virsh secret-list | awk -v target=` + shell.Word(iqn) + ` '$3 == target { print $1 }')"`}
+	r.Detach = []string{find + " | xargs -r virsh secret-undefine"}
 	return r
 }
 
