@@ -63,7 +63,8 @@ func (c clusterRights) Grant(ctx context.Context, in api.Grant) (api.Granted, er
 			Withdraw: in.Withdraw,
 		})
 	})
-	return api.Granted{Group: in.Group, Gateways: r.GetGateways()}, err
+	gateways := slices.DeleteFunc(r.GetGateways(), func(name string) bool { return name == "" }) // a recovery may have lost the owner
+	return api.Granted{Group: in.Group, Gateways: gateways}, err
 }
 
 // groupCalled finds a group by its UUID, or by GATEWAY/NAME if it has a point.
