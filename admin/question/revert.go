@@ -49,6 +49,10 @@ func RevertEffects(in api.RevertRequest, v api.Revert) (effects []string) {
 		}
 	}
 
+	// A saved VM has logged out, so the gateway cannot refuse it.
+	if v.DryRun {
+		add("VMs that were saved or hibernated with these volumes must not be resumed")
+	}
 	if in.DiscardUnsent {
 		add("the present state is not kept, so there is no undo; unsent writes to these volumes are lost")
 	}

@@ -89,7 +89,7 @@ func (s *Supervisor) checkSwitch(check func(*snapshot) error) error {
 	return nil
 }
 
-// LostWritesFile in Options.Dir means that Force has given up writes that hosts may have cached.
+// LostWritesFile in Options.Dir means that Force may have given up writes that hosts may have cached.
 // The gateway removes it when it has recorded those hosts as stale.
 const LostWritesFile = "lost-writes"
 

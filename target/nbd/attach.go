@@ -51,6 +51,13 @@ type EndObserver interface {
 	Ending(loggedOut, transferred, wrote bool)
 }
 
+// WriteObserver is an Attachment that needs to know that its client changes the device.
+type WriteObserver interface {
+	// Writing is called before the client's first write, trim or zeroing is answered. It may be
+	// called more than once, from any goroutine.
+	Writing()
+}
+
 // HangUpObserver is an Attachment that needs to know which side has ended a connection.
 type HangUpObserver interface {
 	// HungUp is called before Detach if the client has closed or reset the connection without

@@ -184,6 +184,9 @@ func (c *conn) count(tally *requestCounts) {
 		c.stats.written.Add(tally.written)
 	}
 	if tally.modified && !c.stats.modified.Load() {
+		if o, ok := c.attachment.(WriteObserver); ok {
+			o.Writing()
+		}
 		c.stats.modified.Store(true)
 	}
 	if tally.read > 0 {

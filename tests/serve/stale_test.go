@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -380,5 +381,54 @@ func TestPlannedMoveKeepsNames(t *testing.T) {
 			s.must(errors.Join(hosts.connect(s.gw2)))
 			hosts.read(2)
 		})
+	}
+}
+
+// One host's write makes another one stale that has lost its connection, over either protocol.
+func TestStaleHostsAfterAnotherWriter(t *testing.T) {
+	s := newStaleSites(t)
+	hosts := s.attachHosts(s.gw1)
+	hosts.fill(2)
+	s.must(s.gw1.Kill())
+
+	s.gw1 = s.start(s.gw1.Spec)
+	s.weir(s.gw1, "volume access set ds --sharing off")
+	overNBD, err := nbdclient.Dial(s.gw1.Addresses.NBD, hosts.export)
+	s.must(err)
+	s.must(errors.Join(overNBD.WriteAt(make([]byte, 4096), 0, true), overNBD.Close()))
+
+	if _, overISCSI := hosts.connect(s.gw1); overISCSI == nil {
+		t.Error("the initiator is admitted after a write over NBD")
+	}
+}
+
+// A gateway that was failed over while it was down asks a slow cluster before it admits a host. One
+// that is current serves its hosts without the cluster.
+//
+//weir:extra
+func TestLoginAwaitsTheCluster(t *testing.T) {
+	s := newStaleSites(t)
+	s.joinSite()
+	hosts := s.attachHosts(s.gw1)
+	hosts.fill(2)
+	s.weir(s.gw1, "wait ds")
+
+	signalNode := func(signal syscall.Signal) { s.must(syscall.Kill(s.p1.PID(), signal)) }
+	defer signalNode(syscall.SIGCONT)
+	s.must(s.gw1.Kill())
+	signalNode(syscall.SIGSTOP)
+	s.gw1 = s.start(s.gw1.Spec)
+	s.must(errors.Join(hosts.connect(s.gw1)))
+	hosts.read(2)
+
+	s.must(s.gw1.Kill())
+	signalNode(syscall.SIGCONT)
+	s.serve("--force")
+
+	signalNode(syscall.SIGSTOP)
+	s.gw1 = s.start(s.gw1.Spec)
+	defer time.AfterFunc(300*time.Millisecond, func() { _ = syscall.Kill(s.p1.PID(), syscall.SIGCONT) }).Stop()
+	if _, err := nbdclient.Dial(s.gw1.Addresses.NBD, hosts.export); err == nil {
+		t.Error("the host is admitted to the outdated volume")
 	}
 }

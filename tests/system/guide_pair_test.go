@@ -384,6 +384,10 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s.must(s.running["gw1"].Kill())
 	s.awaitPair("gw2", api.PairSecondary, api.PairDisconnected)
 	s.weir("gw2", 0, "is the primary now", "pair", "force", "--partner-is-off")
+	s.await("gw2", "refusing the host", func(api.Status) bool {
+		return strings.Contains(s.weir("gw2", 0, "", "status", "--json"), "these hosts are refused")
+	})
+	s.weir("gw2", 0, "no longer counts", "session", "forget", "web")
 	host.awaitWrites()
 	s.await("gw2", "auditing", func(api.Status) bool { return strings.Count(s.weir("gw2", 0, "", "audit"), "forcePair") == 2 })
 

@@ -108,6 +108,14 @@ var pairFaults = []pairFault{
 		r.powerOff(r.primary)
 		r.secondary.await(api.PairSecondary, api.PairDisconnected)
 		r.secondary.weir("pair", "force", "--partner-is-off")
+
+		// Only the operator knows that the primary has not continued alone.
+		for _, volume := range []string{"n", "i", "counter"} {
+			testenv.Eventually(r.t, "the hosts of "+volume+" are admitted again", func() error {
+				_, err := r.secondary.try("session", "forget", volume)
+				return err
+			})
+		}
 	}},
 }
 

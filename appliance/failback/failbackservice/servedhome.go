@@ -117,11 +117,13 @@ func awaitReadOnly(ctx context.Context, g *group.Group) error {
 }
 
 func volumeEffects(g *group.Group, h replicate.Head) string {
+	const savedVMs = "VMs that were saved or hibernated with its volumes must not be resumed." // they have logged out
 	if !restoregroup.WritesInPlace(g, h.Point.Group) {
-		return "Group " + g.Name + " is replaced, and all of its data is fetched. Its present volumes, if it has any, are kept as a branch."
+		return "Group " + g.Name + " is replaced, and all of its data is fetched. " + savedVMs +
+			" Its present volumes, if it has any, are kept as a branch."
 	}
 
-	effects := []string{"Group " + g.Name + " gets the content that it has at the standby site."}
+	effects := []string{"Group " + g.Name + " gets the content that it has at the standby site.", savedVMs}
 	var names []string
 	for _, v := range h.Volumes {
 		names = append(names, v.Name)

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,6 +23,9 @@ import (
 // are kept, and still guard it.
 const disconnectedMax = 256
 
+// pathsMax limits the paths that are stored for one initiator.
+const pathsMax = 32
+
 // hostKey is equal for all sessions of one host, including those with which it reconnects.
 type hostKey struct {
 	Protocol Protocol `json:"protocol"`
@@ -30,6 +34,12 @@ type hostKey struct {
 }
 
 func hostKeyOf(c Client) hostKey { return hostKey{c.Protocol, c.hostName(), processOf(c)} }
+
+// mayBe reports whether two keys may belong to one host. The process of a client is not always found.
+func (h hostKey) mayBe(other hostKey) bool {
+	otherProgram := h.Process.PID != 0 && other.Process.PID != 0 && h.Process != other.Process
+	return h.Protocol == other.Protocol && h.Name == other.Name && !otherProgram
+}
 
 // isNamed reports whether an operator's name selects the host. An empty name selects all hosts.
 func (h hostKey) isNamed(name string) bool { return name == "" || strings.EqualFold(h.Name, name) }
@@ -42,10 +52,22 @@ type attachment struct {
 	Since  time.Time `json:"since"`
 
 	sessions int
-	idle     bool // an initiator that has never written; stored in idleFile
+	lost     int  // sessions that have ended with cached data, and that no later one has replaced
+	idle     bool // it is not a writer: an initiator that has never written, or a read-only NBD client
 	outdated bool // its latest session began when the volume was outdated
 	unused   bool // the host has not read or written yet, so it has nothing cached
-	orderly  bool // no session with cached data has been lost, or the host has logged out since
+}
+
+// inherited reports whether the host has attached the volume only at an earlier gateway.
+func (a *attachment) inherited() bool { return a.Remote == "" }
+
+// paths returns how many sessions must log out before the host's cache is known to be gone. Only
+// an initiator's paths are counted, because an NBD client ends all of its connections together.
+func (a *attachment) paths() int {
+	if a.Protocol != ISCSI {
+		return 1
+	}
+	return min(max(a.sessions+a.lost, 1), pathsMax)
 }
 
 func (a *attachment) describe() api.AttachedHost {
@@ -53,12 +75,12 @@ func (a *attachment) describe() api.AttachedHost {
 		Volume:   a.Volume,
 		Protocol: string(a.Protocol),
 		Name:     a.Name,
-		Remote:   a.Remote,
+		Remote:   cmp.Or(a.Remote, a.Name),
 		Since:    a.Since,
 	}
 }
 
-// attachmentsJSON is the layout of DATA/attachments.json.
+// attachmentsJSON is the layout of DATA/attachments.json. It lists a host once for each path.
 type attachmentsJSON struct {
 	Volumes map[ident.UUID][]attachment `json:"volumes"`
 }
@@ -70,6 +92,8 @@ type attachments struct {
 	files durable.Files
 	file  recordfile.File // empty if nothing is stored
 	warn  func(text string)
+
+	skip func() int // returns the number of generations that refuseUnknownLocked leaves out
 
 	outside string        // the path of a copy outside the data directory; empty if there is none
 	changes atomic.Uint64 // counts the versions that were taken for saving
@@ -112,7 +136,11 @@ func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) er
 		return err
 	}
 
-	maps.Copy(a.volumes, stored.Volumes)
+	for volume, paths := range stored.Volumes {
+		for _, path := range paths {
+			a.addLocked(volume, path).lost++
+		}
+	}
 	a.loadIdle()
 	return nil
 }
@@ -136,39 +164,53 @@ func (a *attachments) load(file recordfile.File, v any) error {
 	return nil
 }
 
-func (a *attachments) indexLocked(p *Session) int {
-	return slices.IndexFunc(a.volumes[p.recordedAs()], func(x attachment) bool { return x.hostKey == p.host })
+// findLocked returns the entry of a host, or nil. It is valid until the volume's list changes.
+func (a *attachments) findLocked(volume ident.UUID, host hostKey) *attachment {
+	i := slices.IndexFunc(a.volumes[volume], func(x attachment) bool { return x.hostKey == host })
+	if i < 0 {
+		return nil
+	}
+	return &a.volumes[volume][i]
 }
 
-// begin counts a new session.
-func (a *attachments) begin(p *Session) {
+// addLocked is like findLocked, but adds a host that has no entry.
+func (a *attachments) addLocked(volume ident.UUID, host attachment) *attachment {
+	if a.findLocked(volume, host.hostKey) == nil {
+		a.volumes[volume] = append(a.volumes[volume], host)
+	}
+	return a.findLocked(volume, host.hostKey)
+}
+
+// begin counts a new session, and reports whether its host is idle.
+func (a *attachments) begin(p *Session) (idle bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	if i := a.indexLocked(p); i >= 0 {
-		a.volumes[p.recordedAs()][i].sessions++
-		a.volumes[p.recordedAs()][i].outdated = p.Client.Outdated
-		return
+	volume := p.recordedAs()
+	if a.findLocked(volume, p.host) == nil {
+		if old := a.disconnectedLocked(volume); len(old) >= disconnectedMax {
+			a.removeLocked(volume, func(x attachment) bool { return x.hostKey == old[0].hostKey })
+		}
 	}
 
-	if old := a.disconnectedLocked(p.recordedAs()); len(old) >= disconnectedMax {
-		a.removeLocked(p.recordedAs(), func(x attachment) bool { return x.hostKey == old[0].hostKey })
+	host := a.addLocked(volume, attachment{hostKey: p.host, Volume: p.Name, idle: true, unused: true})
+	before := *host
+	if host.inherited() {
+		host.Remote, host.Since = p.Client.Remote, p.Since
 	}
 
-	added := attachment{
-		hostKey:  p.host,
-		Volume:   p.Name,
-		Remote:   p.Client.Remote,
-		Since:    p.Since,
-		sessions: 1,
-		unused:   true,
-		orderly:  true,
+	host.sessions++
+	host.outdated = p.Client.Outdated
+	if p.host.Protocol == NBD && !p.Reader {
+		host.idle = false
+	}
+	if p.host.Protocol == ISCSI && host.lost > 0 {
+		host.lost--
+		p.resumes = true
 	}
 
-	added.outdated = p.Client.Outdated
-	added.idle = p.Client.Protocol == ISCSI
-	a.volumes[p.recordedAs()] = append(a.volumes[p.recordedAs()], added)
-	a.dirty = true
+	a.dirty = a.dirty || before.inherited() || host.idle != before.idle || host.paths() != before.paths()
+	return host.idle
 }
 
 // end removes the host of a session, if that was its last one and it cannot return with cached
@@ -177,22 +219,24 @@ func (a *attachments) end(p *Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	host := &a.volumes[p.recordedAs()][a.indexLocked(p)]
+	host := a.findLocked(p.recordedAs(), p.host)
+	paths := host.paths()
 	host.sessions--
 	host.unused = host.unused && !p.transferred
 
-	// Several NBD programs can share an address. One that has only read need not be the one that
-	// lost its connection.
-	speaksForHost := p.host.Protocol == ISCSI || p.host.Process.PID != 0 || p.wrote
+	// Many tools that only read end without a logout. Several NBD programs can share an address, and
+	// one that has only read need not be the one that lost its connection.
+	readerLeaves := p.hungUp && !p.wrote && !p.resumes
+	speaksForAddress := p.host.Process.PID != 0 || p.wrote
 	switch {
-	case p.hungUp && !p.wrote: // many tools end in this way; a host that was lost earlier stays in the record
-	case !p.loggedOut:
-		host.orderly = host.unused
-	case speaksForHost:
-		host.orderly = true
+	case !p.loggedOut && !readerLeaves && !host.unused:
+		host.lost++
+	case p.loggedOut && p.host.Protocol == NBD && speaksForAddress:
+		host.lost = 0
 	}
 
-	if host.orderly {
+	a.dirty = a.dirty || host.paths() != paths
+	if host.lost == 0 {
 		a.removeLocked(p.recordedAs(), func(x attachment) bool { return x.hostKey == p.host })
 	}
 }
@@ -233,7 +277,9 @@ func (a *attachments) takeChanges(force bool) (record attachmentsJSON, changed b
 	}
 	record.Volumes = make(map[ident.UUID][]attachment, len(a.volumes))
 	for id, hosts := range a.volumes {
-		record.Volumes[id] = slices.Clone(hosts)
+		for _, host := range hosts {
+			record.Volumes[id] = append(record.Volumes[id], slices.Repeat([]attachment{host}, host.paths())...)
+		}
 	}
 	a.dirty = false
 	a.changes.Add(1)
@@ -300,18 +346,23 @@ func (a *attachments) save(record attachmentsJSON) error {
 }
 
 // Disconnected lists the hosts of a volume that have no session, but never logged out.
-func (t *Table) Disconnected(volume ident.UUID) (hosts []api.AttachedHost) {
-	a := &t.attachments
+func (t *Table) Disconnected(volume ident.UUID) []api.AttachedHost {
+	return t.attachments.disconnected(volume, anyHost)
+}
+
+func (a *attachments) disconnected(volume ident.UUID, matches func(attachment) bool) (hosts []api.AttachedHost) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, x := range a.disconnectedLocked(volume) {
-		hosts = append(hosts, x.describe())
+		if matches(x) {
+			hosts = append(hosts, x.describe())
+		}
 	}
 	return hosts
 }
 
 // Forget durably removes and returns the disconnected and the stale hosts of the named volume:
-// those with the name host, or all if that is empty.
+// those with the name host, or all if that is empty. All includes the unknown ones.
 func (t *Table) Forget(volume, host string) (forgotten []api.AttachedHost, err error) {
 	a := &t.attachments
 	matches := func(x attachment) bool { return x.Volume == volume && x.isNamed(host) }

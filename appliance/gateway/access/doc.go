@@ -45,15 +45,19 @@
 //
 // # Stale hosts
 //
-// A host that is still in the record when the content is replaced becomes stale. Nothing in a login
-// shows whether a host has dropped its cache, except the name that it asks for. A volume's export
-// and target names therefore have a generation, which is 0 at first. A stale host is refused under
-// the generations that it may know, and the printed steps use a higher one. Other hosts may use any
-// generation up to that one. The names of points and clones have no generation, so a stale host must
-// use another name.
+// A returning host is admitted only if its content is known to be continuous. Otherwise it is stale.
+// A host in the record is continuous until the volume changes without it: through MarkStale, or
+// through another writer of a volume that is not shared. Other hosts are new, but only as long as
+// the record is complete.
+//
+// Nothing in a login shows whether a host has dropped its cache, except the name that it asks for. A
+// volume's export and target names therefore have a generation, which is 0 at first. A stale host is
+// refused under the generations that it may know, and the printed steps use a higher one. The names
+// of points and clones have no generation, so their stale hosts need Table.Forget.
 //
 // The record must outlive the gateway, so it is copied to the nodes and to a file outside the data
-// directory. See HostList.
+// directory; see HostList. A gateway that cannot know whether its copy is complete refuses all other
+// computers under the generations that were in use; see unknownHosts.
 //
 // # Copies
 //

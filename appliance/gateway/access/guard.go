@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/target/shell"
 )
 
 // guard keeps hosts away from volumes whose content is being replaced.
@@ -93,8 +92,8 @@ func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
 	return nil
 }
 
-// Hosts lists the hosts that may have cached data of the volumes: first the connected ones, and
-// then those that never logged out.
+// Hosts lists the hosts that have attached the volumes at this gateway: first the connected ones,
+// and then those that never logged out.
 func (t *Table) Hosts(volumes ...ident.UUID) []api.AttachedHost {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -115,8 +114,9 @@ func (t *Table) hostsLocked(volumes []ident.UUID) (hosts []api.AttachedHost) {
 		}
 	}
 
+	wasHere := func(x attachment) bool { return !x.inherited() }
 	for _, volume := range volumes {
-		hosts = append(hosts, t.Disconnected(volume)...)
+		hosts = append(hosts, t.attachments.disconnected(volume, wasHere)...)
 	}
 
 	return hosts
@@ -139,7 +139,7 @@ func (t *Table) errAttached(hosts []api.AttachedHost) error {
 		if connected(h) {
 			attached = append(attached, h.Volume)
 		} else {
-			forget = append(forget, "weir session forget "+shell.Word(h.Volume))
+			forget = append(forget, forgetCommand(h.Volume))
 		}
 	}
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -133,6 +134,83 @@ func TestForgetAndRelease(t *testing.T) {
 	mustSit(t, table, nbdAt("10.0.0.1"))
 }
 
+func inherit(t *testing.T, table *Table, list HostList, from Predecessor) {
+	t.Helper()
+	if err := table.InheritHosts(map[string]ident.UUID{"web": web}, map[string]HostList{"web": list}, from); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A host that has followed a planned move only in the record does not hold up the way back.
+func TestInheritedHostIsListedAndNotAwaited(t *testing.T) {
+	dir := t.TempDir()
+	list := HostList{Attached: []hostKey{hostKeyOf(nbdAt("10.0.0.1"))}}
+	inherit(t, openKept(t, dir), list, Predecessor{History: Continued, Complete: true})
+
+	table := openKept(t, dir)
+	if hosts := table.Disconnected(web); len(hosts) != 1 {
+		t.Errorf("the disconnected hosts are %v", hosts)
+	}
+	if _, err := table.GuardAfterLogout(t.Context(), "is moved", web); err != nil {
+		t.Error(err)
+	}
+}
+
+// Another host's write makes only a disconnected writer stale, and only when it happens.
+func TestWhomAnotherWriterMakesStale(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost             Client
+		readOnly, writes bool
+		other            Client
+		stale            bool
+	}{
+		"writer":                  {nbdAt("10.0.0.1"), false, true, nbdAt("10.0.0.2"), true},
+		"the other one only asks": {nbdAt("10.0.0.1"), false, false, nbdAt("10.0.0.2"), false},
+		"reader":                  {nbdAt("10.0.0.1"), true, true, nbdAt("10.0.0.2"), false},
+		"idle initiator":          {idleHost, false, true, realHost, false},
+		"the host itself":         {nbdAt("10.0.0.1"), false, true, nbdAt("10.0.0.1"), false},
+	} {
+		dir := t.TempDir()
+		if _, err := sit(t, openKept(t, dir), "web", c.lost, c.readOnly); err != nil {
+			t.Fatal(err)
+		}
+
+		s := mustSit(t, openKept(t, dir), c.other)
+		if c.writes {
+			s.ClaimWrite()
+		}
+
+		if _, err := sit(t, openKept(t, dir), "web", c.lost, true); (err != nil) != c.stale {
+			t.Errorf("%s: got %v, want stale = %v", name, err, c.stale)
+		}
+	}
+}
+
+// The refusal at a clone's name says how to end it, and the status lists the host.
+func TestStaleHostOfAClone(t *testing.T) {
+	dir, host := t.TempDir(), nbdAt("10.0.0.1")
+	host.Device = ident.UUID{1}
+	if _, err := sit(t, openKept(t, dir), "web@test", host, false); err != nil {
+		t.Fatal(err)
+	}
+
+	const remedy = "weir session forget web@test"
+	table := openKept(t, dir)
+	host.Device = ident.UUID{2}
+	_, err := sit(t, table, "web@test", host, false)
+	hosts, advice := table.RefusedHosts([]string{"web"})
+	if err == nil || !strings.Contains(err.Error(), remedy) || len(hosts) != 1 || !strings.Contains(advice, remedy) {
+		t.Fatalf("the refusal is %v, and the status has %q and %q", err, hosts, advice)
+	}
+
+	if _, err := table.Forget("web@test", ""); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sit(t, table, "web@test", host, false); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestStaleHosts(t *testing.T) {
 	stale, other := nbdAt("10.0.0.1"), nbdAt("10.0.0.2")
 	expect := func(table *Table, c Client, generation int, admitted bool) {
@@ -164,28 +242,46 @@ func TestStaleHosts(t *testing.T) {
 	marked, _ := home.HostList(web, "web")
 
 	for _, c := range []struct {
-		list       HostList
-		history    History
-		admitted   bool
-		generation int
+		list         HostList
+		from         Predecessor
+		stale, other bool // they are admitted under the first name
 	}{
-		{attached, Continued, true, 0},
-		{attached, Restored, false, 1},
-		{attached, Own, false, 1},
-		{marked, Continued, false, 1},
-		{marked, Own, true, 1}, // a failover is undone
+		{attached, Predecessor{History: Continued, Complete: true}, true, true},
+		{marked, Predecessor{History: Continued, Complete: true}, false, true},
+		{attached, Predecessor{History: Restored, Complete: true}, false, true},
+		{attached, Predecessor{History: Restored}, false, false},
+		{HostList{}, Predecessor{History: Restored}, false, false},
+		{attached, Predecessor{History: Own, Name: "standby"}, false, false},
+		{attached, Predecessor{History: Own, Name: "next"}, true, true}, // it has lost its identity
 	} {
 		next := openKept(t, t.TempDir())
+		next.Gateway = "next"
 		for range 2 {
-			if err := next.InheritHosts(map[string]ident.UUID{"web": web}, map[string]HostList{"web": c.list}, c.history); err != nil {
-				t.Fatal(err)
-			}
+			inherit(t, next, c.list, c.from)
 		}
 
-		expect(next, stale, 0, c.admitted)
-		if got := next.Generation(web, "web"); got != c.generation {
-			t.Errorf("%+v: generation %d", c, got)
+		expect(next, stale, 0, c.stale)
+		expect(next, other, 0, c.other)
+		expect(next, nbdAt("127.0.0.1"), 0, true)
+		expect(next, stale, next.Generation(web, "web"), true)
+
+		if _, err := next.Forget("web", ""); err != nil {
+			t.Fatal(err)
 		}
+		expect(next, other, 0, true)
+	}
+
+	// After a failover, the home gateway's hosts keep their names when the volume returns.
+	standby := openKept(t, t.TempDir())
+	inherit(t, standby, attached, Predecessor{Name: "home", History: Restored})
+	away, _ := standby.HostList(web, "web")
+	for _, history := range []History{Continued, Restored, Own} {
+		back := openKept(t, t.TempDir())
+		back.Gateway = "home"
+		inherit(t, back, away, Predecessor{Name: "standby", History: history, Complete: history == Continued, Returns: true})
+		expect(back, other, 0, true)
+		expect(back, stale, 0, history == Own)
+		expect(back, other, away.Generation, history == Continued)
 	}
 
 	if hosts, err := home.Forget("web", ""); len(hosts) != 1 || err != nil {

@@ -16,29 +16,28 @@ import (
 // shared.
 func (p *Session) isWriter() bool { return !p.Reader && !p.idle.Load() }
 
-// startsIdle reports whether a new session belongs to an initiator that has not written since its
-// last logout.
-func (t *Table) startsIdle(p *Session) bool {
-	if !p.isRecorded() {
-		return p.Client.Protocol == ISCSI
-	}
-	a := &t.attachments
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.volumes[p.recordedAs()][a.indexLocked(p)].idle
-}
-
 // ClaimWrite implements iscsi.WriteClaimer. The first write makes an initiator the writer, unless
 // another client has become that since the login.
 func (p *Session) ClaimWrite() bool {
-	if !p.idle.Load() {
-		return true
-	}
-	if !p.table.claim(p) {
+	if p.idle.Load() && !p.table.claim(p) {
 		return false
 	}
-	_ = p.table.SaveAttachments() // it reports a failure itself
+	p.Writing()
 	return true
+}
+
+// Writing implements nbd.WriteObserver. Unless the volume is shared, the first write of a session
+// makes the other writers stale, all of which are disconnected. That is durable on return.
+func (p *Session) Writing() {
+	p.firstWrite.Do(func() {
+		t := p.table
+		t.mu.Lock()
+		if t.mu.sessions[p.ID] == p && p.isRecorded() {
+			t.attachments.noteWrite(p, t.rulesLocked(p.Volume).Sharing)
+		}
+		t.mu.Unlock()
+		_ = t.SaveAttachments() // it reports a failure itself
+	})
 }
 
 func (t *Table) claim(p *Session) bool {
@@ -57,25 +56,27 @@ func (t *Table) claim(p *Session) bool {
 			o.idle.Store(false)
 		}
 	}
-
-	if p.isRecorded() {
-		t.attachments.noteWrite(p)
-	}
 	return true
 }
 
-func (a *attachments) noteWrite(p *Session) {
+func (a *attachments) noteWrite(p *Session, shared bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.volumes[p.recordedAs()][a.indexLocked(p)].idle = false
-	a.dirty = true
+
+	if host := a.findLocked(p.recordedAs(), p.host); host.idle {
+		host.idle = false
+		a.dirty = true
+	}
+	if !shared {
+		a.markDisconnectedLocked(p.recordedAs(), func(x attachment) bool { return !x.idle && !x.mayBe(p.host) })
+	}
 }
 
-// idleLogin is a host in the record of attachments that has never written. After a restart, all
-// other hosts count as writers.
+// idleLogin is a host in the record of attachments that is not a writer. After a restart, all other
+// hosts count as writers.
 type idleLogin struct {
 	Volume    ident.UUID `json:"volume"`
-	Initiator string     `json:"initiator"`
+	Initiator string     `json:"initiator"` // for NBD, the address
 }
 
 // idleJSON is the layout of DATA/idle-logins.json, which exists only while it has an entry.
@@ -83,7 +84,7 @@ type idleJSON struct {
 	Logins []idleLogin `json:"logins"`
 }
 
-// idleFile returns the record of the initiators that have logged in without writing.
+// idleFile returns the record of the idle hosts.
 func (a *attachments) idleFile() recordfile.File {
 	return recordfile.File(filepath.Join(filepath.Dir(string(a.file)), "idle-logins.json"))
 }
@@ -108,9 +109,8 @@ func (a *attachments) loadIdle() {
 
 	a.storedIdle = stored.Logins
 	for _, login := range stored.Logins {
-		hosts := a.volumes[login.Volume]
-		if i := slices.IndexFunc(hosts, func(x attachment) bool { return x.Protocol == ISCSI && x.Name == login.Initiator }); i >= 0 {
-			hosts[i].idle = true
+		for i, host := range a.volumes[login.Volume] {
+			a.volumes[login.Volume][i].idle = host.idle || host.Name == login.Initiator
 		}
 	}
 }
@@ -120,7 +120,8 @@ func (a *attachments) saveIdle(record attachmentsJSON) (err error) {
 	var logins []idleLogin
 	for volume, hosts := range record.Volumes {
 		for _, host := range hosts {
-			if host.idle {
+			namesakeWrites := func(x attachment) bool { return x.Name == host.Name && !x.idle }
+			if !slices.ContainsFunc(hosts, namesakeWrites) {
 				logins = append(logins, idleLogin{volume, host.Name})
 			}
 		}
@@ -129,6 +130,7 @@ func (a *attachments) saveIdle(record attachmentsJSON) (err error) {
 	slices.SortFunc(logins, func(x, y idleLogin) int {
 		return cmp.Or(slices.Compare(x.Volume[:], y.Volume[:]), cmp.Compare(x.Initiator, y.Initiator))
 	})
+	logins = slices.Compact(logins)
 
 	switch {
 	case slices.Equal(logins, a.storedIdle) && !a.failed:

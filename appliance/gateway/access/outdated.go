@@ -46,10 +46,8 @@ func isLocalTool(c Client) bool {
 func (a *attachments) find(volume ident.UUID, host hostKey) (_ attachment, found bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, x := range a.volumes[volume] {
-		if x.hostKey == host {
-			return x, true
-		}
+	if x := a.findLocked(volume, host); x != nil {
+		return *x, true
 	}
 	return attachment{}, false
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -19,7 +20,7 @@ func (a *attachments) saveOutsideCopy(record attachmentsJSON, names map[string]n
 	for _, hosts := range record.Volumes {
 		for _, x := range hosts {
 			list := lists[x.Volume]
-			list.Attached = append(list.Attached, x.hostKey)
+			list.Attached = slices.Compact(append(list.Attached, x.hostKey))
 			lists[x.Volume] = list
 		}
 	}
@@ -43,6 +44,6 @@ func (a *attachments) loadOutsideCopy() {
 		return
 	}
 	for name, list := range lists {
-		a.inheritLocked(ident.UUID{}, name, list, Restored)
+		a.inheritLocked(ident.UUID{}, name, list, Predecessor{History: Restored, Complete: true}, "")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/recipe"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // refusalMemory is how long a stale host is still reported after its last attempt.
@@ -25,13 +26,18 @@ type staleHost struct {
 	Since      time.Time `json:"since"`      // when the content was replaced
 }
 
-// covers reports whether a client may be the stale host. A program that holds its own cache has
-// nothing from before it started.
-func (s staleHost) covers(client hostKey) bool {
-	if s.Protocol != client.Protocol || s.Name != client.Name {
+// refuses reports whether a client may be the stale host, and asks for a name that it may know. A
+// program that holds its own cache has nothing from before it started.
+func (s staleHost) refuses(c Client, client hostKey) bool {
+	if c.Generation > s.Generation {
 		return false
 	}
-	return s.Process == client.Process || !client.Process.startedAfter(s.Since)
+
+	hadStarted := !client.Process.startedAfter(s.Since)
+	if _, first, isUnknown := s.unknown(); isUnknown {
+		return c.Generation >= first && hadStarted && c.Addr.IsValid() && !c.Addr.IsLoopback()
+	}
+	return s.hostKey == client || (s.mayBe(client) && hadStarted && !s.Process.ended())
 }
 
 // nameRecord is the state of a volume's name. It belongs to the name and not to the volume, because
@@ -39,13 +45,6 @@ func (s staleHost) covers(client hostKey) bool {
 type nameRecord struct {
 	Generation int         `json:"generation,omitempty"` // in the printed steps; above that of every stale host
 	Stale      []staleHost `json:"stale,omitempty"`
-}
-
-// HostList is the copy of a nameRecord that is kept outside the data directory. It also has the
-// hosts that have not logged out, which are stale if the data directory is lost.
-type HostList struct {
-	nameRecord
-	Attached []hostKey `json:"attached,omitempty"`
 }
 
 // staleJSON is the layout of DATA/stale-hosts.json.
@@ -82,10 +81,10 @@ func (a *attachments) setNameLocked(name string, rec nameRecord) {
 	a.namesUnsaved = true
 }
 
-// markDisconnectedLocked turns the disconnected hosts of a volume into stale hosts, and returns
-// them: those with the name host, or all if that is empty.
-func (a *attachments) markDisconnectedLocked(volume ident.UUID, host string) []api.AttachedHost {
-	hosts := slices.DeleteFunc(a.disconnectedLocked(volume), func(x attachment) bool { return !x.isNamed(host) })
+// markDisconnectedLocked turns the matching disconnected hosts of a volume into stale hosts, and
+// returns them.
+func (a *attachments) markDisconnectedLocked(volume ident.UUID, matches func(attachment) bool) []api.AttachedHost {
+	hosts := slices.DeleteFunc(a.disconnectedLocked(volume), func(x attachment) bool { return !matches(x) })
 	now := time.Now().UTC()
 
 	generations := make(map[string]int) // from before the first mark, which raises it
@@ -96,15 +95,17 @@ func (a *attachments) markDisconnectedLocked(volume ident.UUID, host string) []a
 	for _, x := range hosts {
 		a.markLocked(x.Volume, staleHost{x.hostKey, generations[x.Volume], now})
 	}
-	return a.removeLocked(volume, func(x attachment) bool { return x.isNamed(host) })
+	return a.removeLocked(volume, matches)
 }
+
+func anyHost(attachment) bool { return true }
 
 // recordLocked returns the record of a volume's name. The hosts of any earlier volume with that
 // name become stale first, however that volume has gone.
 func (a *attachments) recordLocked(volume ident.UUID, name string) nameRecord {
 	for other, hosts := range a.volumes {
 		if other != volume && slices.ContainsFunc(hosts, func(x attachment) bool { return x.Volume == name }) {
-			a.markDisconnectedLocked(other, "")
+			a.markDisconnectedLocked(other, anyHost)
 		}
 	}
 	return a.names[name]
@@ -116,7 +117,7 @@ func (t *Table) MarkStale(volumes ...ident.UUID) error {
 	a := &t.attachments
 	a.mu.Lock()
 	for _, id := range volumes {
-		a.markDisconnectedLocked(id, "")
+		a.markDisconnectedLocked(id, anyHost)
 	}
 	a.mu.Unlock()
 
@@ -128,20 +129,28 @@ func (t *Table) MarkStale(volumes ...ident.UUID) error {
 func (t *Table) StopWaiting(volume ident.UUID, host string) ([]api.AttachedHost, error) {
 	a := &t.attachments
 	a.mu.Lock()
-	hosts := a.markDisconnectedLocked(volume, host)
+	hosts := a.markDisconnectedLocked(volume, func(x attachment) bool { return x.isNamed(host) })
 	a.mu.Unlock()
 
 	return hosts, t.saveNames()
 }
 
-// MarkAllStale is MarkStale for every volume.
+// MarkAllStale is for a gateway that may have missed both writes and logins. It durably makes the
+// recorded hosts of all volumes stale, and refuses the unknown ones.
 func (t *Table) MarkAllStale() error {
+	volumes := t.Volumes() // no other computer can attach a volume without rules
+
 	a := &t.attachments
 	a.mu.Lock()
-	volumes := slices.Collect(maps.Keys(a.volumes))
+	for id := range a.volumes {
+		a.markDisconnectedLocked(id, anyHost)
+	}
+	for _, v := range volumes {
+		a.refuseUnknownLocked(v.Name, "", 0)
+	}
 	a.mu.Unlock()
 
-	return t.MarkStale(volumes...)
+	return t.saveNames()
 }
 
 // saveNames fails only if a change of the stale hosts is not on stable storage, so that a full disk
@@ -174,7 +183,7 @@ func (a *attachments) checkStale(volume ident.UUID, name string, c Client) error
 	defer a.mu.Unlock()
 
 	rec := a.recordLocked(volume, name)
-	refuses := func(s staleHost) bool { return c.Generation <= s.Generation && s.covers(host) }
+	refuses := func(s staleHost) bool { return s.refuses(c, host) }
 	isStale := c.Generation > rec.Generation || slices.ContainsFunc(rec.Stale, refuses)
 
 	// The list for the status loses the host when that has been attached again.
@@ -182,6 +191,9 @@ func (a *attachments) checkStale(volume ident.UUID, name string, c Client) error
 	others := slices.DeleteFunc(slices.Clone(recent), func(r refusedHost) bool { return r.hostKey == host })
 	if !isStale {
 		a.refused[name] = others
+		if len(others) == 0 {
+			delete(a.refused, name)
+		}
 		return nil
 	}
 
@@ -191,16 +203,18 @@ func (a *attachments) checkStale(volume ident.UUID, name string, c Client) error
 
 func staleText(name string, protocol Protocol) string {
 	if name != base(name) { // it has no generations
-		return name + " is another point or clone than the one that this host may have cached; " +
-			"detach the old one at the host, and attach the new one under another name, such as the point's number"
+		return api.Step(name+" is another point or clone than the one that this host may have cached, or another host "+
+			"has written to it; when this host has detached it or was restarted, run on the gateway", forgetCommand(name))
 	}
 	return api.Step("volume "+name+" has other content than this host may have cached, so the host must attach it again; "+
-		"for the steps, run on the gateway", ReplaceCommand(protocol, name))
+		"for the steps, run on the gateway", replaceCommand(protocol, name))
 }
 
-// ReplaceCommand returns the command that prints the steps for a stale host. The volumes' usual
+func forgetCommand(name string) string { return "weir session forget " + shell.Word(name) }
+
+// replaceCommand returns the command that prints the steps for a stale host. The volumes' usual
 // steps may be for the other protocol, and would leave the old attachments in place.
-func ReplaceCommand(protocol Protocol, volumes ...string) string {
+func replaceCommand(protocol Protocol, volumes ...string) string {
 	kind := recipe.LinuxNBD
 	if protocol == ISCSI {
 		kind = recipe.LinuxISCSI
@@ -214,20 +228,42 @@ func (a *attachments) recentRefusalsLocked(name string) []refusedHost {
 	return slices.DeleteFunc(slices.Clone(list), func(r refusedHost) bool { return time.Since(r.last) > refusalMemory })
 }
 
-// RefusedHosts describes the stale hosts that have recently tried to reconnect to the named volume
-// over a protocol. It never waits for the disk.
-func (t *Table) RefusedHosts(name string, protocol Protocol) (hosts []string) {
+// RefusedHosts describes the stale hosts that have recently tried to reconnect to the named volumes,
+// or to their points and clones, and returns the advice for them. It never waits for the disk.
+func (t *Table) RefusedHosts(volumes []string) (hosts []string, advice string) {
 	a := &t.attachments
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	for _, r := range a.recentRefusalsLocked(name) {
-		if r.Protocol == protocol {
-			hosts = append(hosts, r.text)
+	replace := make(map[Protocol][]string)
+	var forget, steps []string
+	for _, name := range slices.Sorted(maps.Keys(a.refused)) {
+		if !slices.Contains(volumes, base(name)) {
+			continue
+		}
+		for _, r := range a.recentRefusalsLocked(name) {
+			hosts = append(hosts, r.text+" at volume "+name)
+			if name == base(name) {
+				replace[r.Protocol] = append(replace[r.Protocol], name)
+			} else {
+				forget = append(forget, forgetCommand(name))
+			}
 		}
 	}
+
+	var commands []string
+	for _, protocol := range slices.Sorted(maps.Keys(replace)) {
+		commands = append(commands, replaceCommand(protocol, slices.Compact(replace[protocol])...))
+	}
+	if len(commands) > 0 {
+		steps = append(steps, api.Step("to print the steps that attach them again, run", commands...))
+	}
+	if len(forget) > 0 {
+		steps = append(steps, api.Step("when the host of a point or clone has detached it or was restarted, run", slices.Compact(forget)...))
+	}
+
 	slices.Sort(hosts)
-	return hosts
+	return hosts, api.Steps(steps...)
 }
 
 // forgetStaleLocked admits the hosts that Forget selects under all generations again, and returns
@@ -240,13 +276,11 @@ func (a *attachments) forgetStaleLocked(name, host string) (forgotten []api.Atta
 			kept = append(kept, s)
 			continue
 		}
-		forgotten = append(forgotten, api.AttachedHost{
-			Volume:   name,
-			Protocol: string(s.Protocol),
-			Name:     s.Name,
-			Remote:   s.Name,
-			Since:    s.Since,
-		})
+		if _, _, isUnknown := s.unknown(); isUnknown {
+			s.hostKey = hostKey{Protocol: NBD, Name: "(any unknown host)"}
+		}
+		host := attachment{hostKey: s.hostKey, Volume: name, Since: s.Since}
+		forgotten = append(forgotten, host.describe())
 	}
 
 	if len(forgotten) > 0 {
@@ -254,73 +288,6 @@ func (a *attachments) forgetStaleLocked(name, host string) (forgotten []api.Atta
 		delete(a.refused, name)
 	}
 	return forgotten
-}
-
-// HostChanges grows whenever the result of HostList may have changed.
-func (t *Table) HostChanges() uint64 { return t.attachments.changes.Load() }
-
-// HostList returns what the volume's next gateway must know about its hosts, and false if there is
-// nothing to know.
-func (t *Table) HostList(volume ident.UUID, name string) (HostList, bool) {
-	a := &t.attachments
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	list := HostList{nameRecord: a.recordLocked(volume, name)}
-	for _, x := range a.volumes[volume] {
-		list.Attached = append(list.Attached, x.hostKey)
-	}
-	return list, list.Generation > 0 || len(list.Attached) > 0
-}
-
-// History says how the content of a volume at this gateway relates to that at the gateway which has
-// written a HostList.
-type History int
-
-const (
-	Continued History = iota // it has every write that the other gateway has acknowledged
-	Restored                 // it comes from a recovery point, and may lack writes
-	Own                      // it is what this gateway had before the other one
-)
-
-// InheritHosts durably adds what another gateway knew about the hosts of volumes. The key of both
-// maps is the volume's name. It can be repeated.
-func (t *Table) InheritHosts(volumes map[string]ident.UUID, lists map[string]HostList, history History) error {
-	a := &t.attachments
-	a.mu.Lock()
-	for name, id := range volumes {
-		a.inheritLocked(id, name, lists[name], history)
-	}
-	a.mu.Unlock()
-
-	return t.saveNames()
-}
-
-func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostList, history History) {
-	own := a.names[name]
-	if list.Generation > own.Generation {
-		a.setNameLocked(name, nameRecord{list.Generation, own.Stale})
-	}
-
-	// The hosts that the other gateway has refused are those that have this gateway's own content.
-	if history != Own {
-		for _, s := range list.Stale {
-			a.markLocked(name, s)
-		}
-	}
-	if history == Continued {
-		return
-	}
-
-	// With the gateway's own content, a host under the same name in both records is its own: the
-	// list is then from before the gateway lost its identity.
-	sameNames := history == Own && list.Generation == own.Generation
-	for _, host := range list.Attached {
-		isOwn := slices.ContainsFunc(a.volumes[volume], func(x attachment) bool { return x.hostKey == host })
-		if !sameNames || !isOwn {
-			a.markLocked(name, staleHost{host, list.Generation, time.Now().UTC()})
-		}
-	}
 }
 
 // staleFile returns the record of the generations and the stale hosts.

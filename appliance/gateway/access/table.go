@@ -90,6 +90,8 @@ type Session struct {
 	host                          hostKey
 	loggedOut, transferred, wrote bool // see Ending
 	hungUp                        bool // see HungUp
+	resumes                       bool // it replaces a lost path of its initiator
+	firstWrite                    sync.Once
 }
 
 // onVolume reports whether the client has attached the volume itself, and not a point or a clone.
@@ -151,6 +153,7 @@ func Open(files durable.Files, dir string, repaired func(text string)) (*Table, 
 	t.mu.withheld = make(map[ident.UUID]bool)
 	t.mu.rulesLost = make(map[ident.UUID]bool)
 	t.attachments.volumes = make(map[ident.UUID][]attachment)
+	t.attachments.skip = randomSkip
 	t.attachments.names = make(map[string]nameRecord)
 	t.attachments.refused = make(map[string][]refusedHost)
 	t.mu.changed = make(chan struct{})
@@ -284,12 +287,13 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	p.ID = t.mu.last
 	t.mu.sessions[p.ID] = p
 
+	idle := true
 	if p.isRecorded() {
 		p.host = hostKeyOf(c)
-		t.attachments.begin(p)
+		idle = t.attachments.begin(p)
 	}
 
-	p.idle.Store(t.startsIdle(p))
+	p.idle.Store(idle && c.Protocol == ISCSI)
 	return p, nil, nil
 }
 

@@ -44,6 +44,7 @@ var (
 	_ nbd.HangUpObserver   = (*access.Session)(nil)
 	_ iscsi.HangUpObserver = (*access.Session)(nil)
 
+	_ nbd.WriteObserver  = (*access.Session)(nil)
 	_ iscsi.WriteClaimer = (*access.Session)(nil)
 )
 
@@ -157,7 +158,7 @@ func (g *admission) attach(ctx context.Context, owner ident.UUID, name string, c
 	cut func(error)) (*access.Session, error) {
 	if g.proc.HasGateway() && !strings.Contains(name, "@") {
 		if in, v, err := g.groups.LookUp(name); err == nil {
-			if err := in.AwaitFirstTerm(ctx, v); err != nil {
+			if err := in.AwaitCluster(ctx, v); err != nil {
 				return nil, err
 			}
 			c.Outdated = v.Handle().Outdated()

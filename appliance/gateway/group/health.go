@@ -229,6 +229,12 @@ func (s *grantedTerm) termOf(g ident.GroupID) uint64 {
 }
 
 func (g *Group) recordTerm(term uint64) error {
+	if g.isNew() {
+		if err := g.refuseHostsOfLostGateway(); err != nil {
+			return err
+		}
+	}
+
 	return g.Record.Change(func(f *Record) {
 		f.Granted, f.Taken = &grantedTerm{g.Path.ID(), term}, f.Act != ActNone && !g.superseded(f)
 	})

@@ -89,11 +89,11 @@ func (e *rememberedError) Unwrap() error { return e.kind }
 // both for the same disk. After a cutover, that needs MarkOutdated.
 func (g *Group) Diverge(reason error) {
 	unknownToCluster := errors.Is(reason, rpc.ErrOtherGroup) || errors.Is(reason, rpc.ErrForeign)
+	if !unknownToCluster && !errors.Is(reason, ErrMoved) {
+		g.Path.MarkOutdated() // first, because a waiting login continues when the reason is set
+	}
 	g.Diverged.Set(reason)
 	g.Path.Fence(reason)
-	if !unknownToCluster && !errors.Is(reason, ErrMoved) {
-		g.Path.MarkOutdated()
-	}
 }
 
 // fenceIfReadOnly keeps a group read-only after a restart, until an operator decides.

@@ -34,6 +34,7 @@ type groupSettings struct {
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`
 
+	Gateway   string                     `json:"gateway,omitempty"`    // the sender's name
 	Hosts     map[string]access.HostList `json:"hosts,omitempty"`      // by volume name
 	LastWrite ident.Seq                  `json:"last_write,omitempty"` // see Group.AnnounceLastWrite
 
@@ -59,6 +60,7 @@ func (g *Group) settings() groupSettings {
 		Sensitivity: withEntries(nil, file.Sensitivity, volumes),
 		Writes:      withEntries(nil, file.Writes, volumes),
 		Modes:       withEntries(nil, file.Modes, volumes),
+		Gateway:     g.Shared.Access.Gateway,
 		Hosts:       g.hostLists(),
 		LastWrite:   ident.Seq(g.lastWrite.Load()),
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,12 +16,16 @@ import (
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
 	hostListPatience = time.Second      // how long a handover or a stop waits for a slow node
-	firstTermWait    = 25 * time.Second // how long a login waits for the cluster's first answer
+	firstTermWait    = 25 * time.Second // how long a login waits for the cluster to accept a new group
+	startWait        = 5 * time.Second  // how long after its start a group keeps logins waiting for the cluster
+	loginPoll        = 20 * time.Millisecond
 )
 
 // hostLists returns the lists of the group's volumes by name, or nil if they are all empty.
@@ -36,31 +41,38 @@ func (g *Group) hostLists() (lists map[string]access.HostList) {
 	return lists
 }
 
-// inheritHosts takes over the stale hosts of the previous gateway. The hosts that were attached
-// there become stale too, unless this gateway continues with its last write.
+// inheritHosts takes over the hosts of the previous gateway. encoded is empty if the nodes do not
+// have its settings.
 func (g *Group) inheritHosts(encoded []byte) error {
 	s, _ := decodeSettings(encoded) // adoptSettings reports an error
-	history := access.Restored
+	arrival := g.Record.Get().Arrival
+	from := access.Predecessor{
+		Name:     s.Gateway,
+		History:  access.Restored,
+		Complete: s.LastWrite != 0,
+		Returns:  !arrival.First,
+	}
+
 	switch {
-	case !g.Record.Get().Arrival.Restored:
-		history = access.Own
-	case s.LastWrite != 0 && s.LastWrite == g.Path.Ledger().Committed.End:
-		history = access.Continued
+	case !arrival.Restored:
+		from.History = access.Own
+	case from.Complete && s.LastWrite == g.Path.Ledger().Committed.End:
+		from.History = access.Continued
 	}
 
 	volumes := make(map[string]ident.UUID)
 	for _, v := range g.Path.Volumes() {
 		volumes[v.Name()] = v.ID().UUID
 	}
-	return g.Shared.Access.InheritHosts(volumes, s.Hosts, history)
+	return g.Shared.Access.InheritHosts(volumes, s.Hosts, from)
 }
 
-// AnnounceLastWrite reports to the nodes that the newest point has every acknowledged write, so
-// that the attached hosts keep their names at the group's next gateway. The writes must be held and
-// committed, and RetractLastWrite must precede their release. If the report does not arrive, those
-// hosts only have to be attached again.
+// AnnounceLastWrite reports to the nodes that the newest point has every acknowledged write, and
+// that the lists of hosts are complete, so that the hosts keep their names at the group's next
+// gateway. The writes must be held and committed, and RetractLastWrite must precede their release.
+// If the report does not arrive, the hosts only have to be attached again.
 func (g *Group) AnnounceLastWrite(ctx context.Context) {
-	if len(g.Hosts()) > 0 {
+	if g.Protector() == nil {
 		g.lastWrite.Store(uint64(g.Path.Ledger().Committed.End))
 	}
 	g.sendHostLists(ctx)
@@ -82,53 +94,91 @@ func (g *Group) sendHostLists(ctx context.Context) {
 
 // staleHostsHealth reports the stale hosts that are trying to reconnect.
 func (g *Group) staleHostsHealth() api.Health {
-	var hosts, commands []string
-	for _, protocol := range []access.Protocol{access.ISCSI, access.NBD} {
-		var volumes []string
-		for _, v := range g.Path.Volumes() {
-			refused := g.Shared.Access.RefusedHosts(v.Name(), protocol)
-			for _, host := range refused {
-				hosts = append(hosts, host+" at volume "+v.Name())
-			}
-			if len(refused) > 0 {
-				volumes = append(volumes, v.Name())
-			}
-		}
-
-		if len(volumes) > 0 {
-			commands = append(commands, access.ReplaceCommand(protocol, volumes...))
-		}
+	var volumes []string
+	for _, v := range g.Path.Volumes() {
+		volumes = append(volumes, v.Name())
 	}
 
+	hosts, advice := g.Shared.Access.RefusedHosts(volumes)
 	if len(hosts) == 0 {
 		return api.Health{State: api.HealthOK}
 	}
 	return api.Health{
 		State:  api.HealthDegraded,
 		Reason: "these hosts are refused, because they may have cached content that was replaced: " + strings.Join(hosts, "; "),
-		Action: api.Step("to print the steps that attach them again, run", commands...),
+		Action: advice,
 	}
 }
 
-// AwaitFirstTerm refuses the hosts of an empty, configured volume until the cluster has accepted its
-// group. A gateway that has lost its data directory creates such a volume again, and only the
-// cluster knows that hosts may have the earlier one mounted. The error is an access.Refusal.
-func (g *Group) AwaitFirstTerm(ctx context.Context, v *intercept.Volume) error {
-	isNew := func() bool { return g.lastTerm() == 0 && g.Record.Get().Act == ActNone }
-	hasCluster := g.Shipper != nil && g.Proc.Role == api.RoleGateway
-	if !hasCluster || !isNew() || !g.Shared.Configured(v.Name()) || v.Image() != "" || v.DataFrom(0, v.Size()) < v.Size() {
+// AwaitCluster delays a login until the cluster has said whether the volume is current. The error is
+// an access.Refusal.
+func (g *Group) AwaitCluster(ctx context.Context, v *intercept.Volume) error {
+	if g.Shipper == nil {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, firstTermWait)
+	// A gateway must serve its hosts during an outage, so it gives up soon.
+	if !g.isNew() {
+		g.awaitLogin(ctx, time.Until(g.Shipper.Since().Add(startWait)), func() bool {
+			return g.Shipper.Status().State == replicate.Following && !g.Record.Get().Arrival.Due
+		})
+		return nil
+	}
+
+	if g.mayReplace(v) && !g.awaitLogin(ctx, firstTermWait, func() bool { return !g.isNew() }) {
+		text := "volume " + v.Name() + " is new and empty, and stays closed until the cluster has confirmed " +
+			"that it does not replace an earlier one; to see what it waits for, run on the gateway"
+		return &access.Refusal{Busy: true, Text: api.Step(text, "weir status")}
+	}
+	return nil
+}
+
+// awaitLogin reports whether the condition has become true before the patience ended, the group
+// became read-only, or the gateway began to stop.
+func (g *Group) awaitLogin(ctx context.Context, patience time.Duration, condition func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 
-	for isNew() {
+	for !condition() {
 		givesUp := g.Diverged.Get() != nil || g.Proc.Phase() == api.HealthStopping
-		if givesUp || backoff.Sleep(ctx, daemon.StartPoll) != nil {
-			text := "volume " + v.Name() + " is new and empty, and stays closed until the cluster has confirmed " +
-				"that it does not replace an earlier one; to see what it waits for, run on the gateway"
-			return &access.Refusal{Busy: true, Text: api.Step(text, "weir status")}
+		if givesUp || backoff.Sleep(ctx, loginPoll) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// isNew reports whether the cluster has never accepted the group.
+func (g *Group) isNew() bool { return g.lastTerm() == 0 && g.Record.Get().Act == ActNone }
+
+// mayReplace reports whether a volume of a new group is empty and configured. A gateway that has
+// lost its data directory, or replaces another one, creates such a volume while hosts may still
+// have the earlier one mounted.
+func (g *Group) mayReplace(v *intercept.Volume) bool {
+	isEmpty := v.Image() == "" && v.DataFrom(0, v.Size()) == v.Size()
+	return g.Proc.Role == api.RoleGateway && g.Shared.Configured(v.Name()) && isEmpty
+}
+
+// refuseHostsOfLostGateway must precede the first term of a new group. The cluster accepts a
+// replacement that has another name, and does not reveal the volumes of other gateways. So any group
+// with this name whose gateway is not online may be the one that is being replaced.
+func (g *Group) refuseHostsOfLostGateway() error {
+	volumes := slices.DeleteFunc(slices.Clone(g.Path.Volumes()), func(v *intercept.Volume) bool { return !g.mayReplace(v) })
+	if len(volumes) == 0 {
+		return nil
+	}
+
+	st, err := g.Cluster.Refresh(context.Background())
+	mayBeLost := func(other *rpc.GroupStatus) bool {
+		return other.GetName() == g.Name && other.GetHead() != nil && other.GetContact().GetState() != api.GatewayHeard
+	}
+	if err == nil && !slices.ContainsFunc(st.GetGroups(), mayBeLost) {
+		return nil
+	}
+
+	for _, v := range volumes {
+		if err := g.Shared.Access.RefuseUnknownHosts(v.Name()); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -155,7 +205,7 @@ func outsideHostList(data string) string {
 }
 
 // markStaleIfForced makes all hosts stale if an operator has forced this gateway of a pair to serve
-// a copy that lacks writes.
+// a copy that may lack writes.
 func (g *Shared) markStaleIfForced(table *access.Table) error {
 	marker := filepath.Join(g.Proc.Config.Data, daemon.PairDir, pair.LostWritesFile)
 	if forced, err := daemon.Exists(marker); err != nil || !forced {

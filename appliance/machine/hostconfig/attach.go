@@ -223,7 +223,8 @@ func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) api.AttachRe
 	r.Detach = []string{"# DOMAIN is the VM's name. Unmount the disk in the guest first.", "virsh detach-disk DOMAIN vdb --persistent"}
 	if a.outdated {
 		r.Detach = []string{"# DOMAIN is the VM's name, and vdb is its old disk. The first command powers the VM off.",
-			"virsh destroy DOMAIN", "virsh detach-disk DOMAIN vdb --config"}
+			"# The second one deletes a saved state, which has the old disk's cache. Do not restore a file from virsh save.",
+			"virsh destroy DOMAIN", "virsh managedsave-remove DOMAIN", "virsh detach-disk DOMAIN vdb --config"}
 	}
 
 	if text, err := d.Marshal(); err == nil {

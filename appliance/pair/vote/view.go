@@ -36,8 +36,9 @@ func (m *Machine) View() View {
 	return v
 }
 
-// MayLackWrites reports whether the partner is known to have continued without this copy.
-func (v View) MayLackWrites() bool { return v.State == Stale || v.State == Diverged }
+// MayLackWrites reports whether a forced takeover with this copy may lose acknowledged writes.
+// Without the witness, a machine that does not serve cannot know whether its partner has continued.
+func (v View) MayLackWrites() bool { return !v.Serving && v.State != Alone }
 
 // Text returns the reason and the advice as sentences.
 func (v View) Text() string {

@@ -37,7 +37,7 @@ type Arrival struct {
 type LoaderOptions struct {
 	Arrival        func() Arrival
 	Adopt          func(encoded []byte) error // stores and applies a Snapshot from another gateway
-	InheritHosts   func(encoded []byte) error // stores the hosts in such a Snapshot
+	InheritHosts   func(encoded []byte) error // stores the hosts in such a Snapshot, which may be missing
 	HadVolume      func(id string) bool       // reports whether the volume is or was in the group
 	NamesElsewhere func() []string            // returns the names of the volumes of the gateway's other groups
 
@@ -124,8 +124,10 @@ func (l *Loader) load(ctx context.Context) error {
 		}
 	}
 
-	// Even the gateway's own copy may list hosts that a restored data directory does not know.
-	if len(stored.GetSettings()) > 0 && (!ownAreNewer || a.Restored) {
+	// Even the gateway's own copy may list hosts that a restored data directory does not know. No
+	// host attaches the copy of a machine.
+	mayHaveHosts := len(stored.GetSettings()) > 0 || (a.Restored && seen.GetMachine().GetKind() == "")
+	if mayHaveHosts && (!ownAreNewer || a.Restored) {
 		if err := l.opt.InheritHosts(stored.GetSettings()); err != nil {
 			return err
 		}

@@ -84,7 +84,8 @@ func forgetHostsCommand(r *cli.Remote) *cobra.Command {
 		Use: "forget",
 		Long: "A host that was disconnected without a logout can reconnect by itself, with its cached data. After a revert, a restore or\n" +
 			"a failback, Weir therefore refuses it until it is attached again. This command removes a host that is gone for good from\n" +
-			"that record. A host that still has the volume mounted could damage the new content afterwards.",
+			"that record. Without --host, it also opens the names from before a failover or a restore to all hosts again.\n" +
+			"A host that still has the volume mounted could damage the new content afterwards.",
 		Example:     "  weir session forget web",
 		Annotations: cli.Properties{Target: cli.TheGateway, Destructive: true}.Annotations(),
 	})

@@ -1,0 +1,158 @@
+package access
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// HostList is the copy of a nameRecord that is kept outside the data directory. It also has the
+// hosts that have not logged out.
+type HostList struct {
+	nameRecord
+	Attached []hostKey `json:"attached,omitempty"`
+}
+
+// HostChanges grows whenever the result of HostList may have changed.
+func (t *Table) HostChanges() uint64 { return t.attachments.changes.Load() }
+
+// HostList returns what the volume's next gateway must know about its hosts, and false if there is
+// nothing to know.
+func (t *Table) HostList(volume ident.UUID, name string) (HostList, bool) {
+	a := &t.attachments
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	list := HostList{nameRecord: a.recordLocked(volume, name)}
+	for _, x := range a.volumes[volume] {
+		list.Attached = append(list.Attached, x.hostKey)
+	}
+	return list, list.Generation > 0 || len(list.Attached) > 0
+}
+
+// History says how the content of a volume at this gateway relates to that at its predecessor.
+type History int
+
+const (
+	Continued History = iota // it has every write that the predecessor has acknowledged
+	Restored                 // it comes from a recovery point, and may lack writes
+	Own                      // it is what this gateway had before the predecessor
+)
+
+// Predecessor describes the gateway that has written a HostList.
+type Predecessor struct {
+	Name     string // empty if it is not known
+	History  History
+	Complete bool // it has admitted no writer since it wrote the list
+
+	// Returns means that this gateway has held the volume before the predecessor, and still has its
+	// record of hosts from that time.
+	Returns bool
+}
+
+// InheritHosts durably adds what a predecessor knew about the hosts of volumes. The key of both
+// maps is the volume's name. It can be repeated, but may then raise the generations again.
+func (t *Table) InheritHosts(volumes map[string]ident.UUID, lists map[string]HostList, from Predecessor) error {
+	a := &t.attachments
+	a.mu.Lock()
+	for name, id := range volumes {
+		list := lists[name]
+
+		// A gateway that has lost its identity finds its own list.
+		mayBeSelf := from.Name == "" || from.Name == t.Gateway
+		if from.History == Own && mayBeSelf && list.Generation == a.names[name].Generation {
+			continue
+		}
+
+		a.inheritLocked(id, name, list, from, t.Gateway)
+	}
+	a.mu.Unlock()
+
+	return t.saveNames()
+}
+
+// inheritLocked adds one list. self is the name of this gateway.
+func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostList, from Predecessor, self string) {
+	if own := a.names[name]; list.Generation > own.Generation {
+		a.setNameLocked(name, nameRecord{list.Generation, own.Stale})
+	}
+
+	// The hosts that the predecessor has refused stay stale, unless it is their content that
+	// returns. The hosts that it could not know need no refusal at the gateway that knows them.
+	for _, s := range list.Stale {
+		gateway, _, isUnknown := s.unknown()
+		knownHere := isUnknown && from.Returns && self != "" && gateway == self && from.Name != self
+		if from.History != Own && !knownHere {
+			a.markLocked(name, s)
+		}
+	}
+
+	// The hosts that it has admitted continue only with its last write.
+	now := time.Now().UTC()
+	for _, host := range list.Attached {
+		if from.History == Continued {
+			a.addLocked(volume, attachment{hostKey: host, Volume: name, Since: now, lost: 1})
+			a.dirty = true
+		} else {
+			a.markLocked(name, staleHost{host, list.Generation, now})
+		}
+	}
+
+	// With this gateway's own content, the list does not say which of its stale hosts are current.
+	if !from.Complete || from.History == Own {
+		a.refuseUnknownLocked(name, from.Name, list.firstOpen())
+	}
+}
+
+// unknownHosts is the protocol of a staleHost that stands for all hosts that a gateway may have
+// admitted without this one's knowledge. Its name is GATEWAY/FIRST, where FIRST is the first
+// generation that they may know.
+//
+// Such an entry does not apply to clients at a loopback address or a Unix socket, which cannot have
+// been attached to a gateway on another computer.
+const unknownHosts Protocol = "unknown"
+
+// unknown decodes an entry for unknownHosts.
+func (s staleHost) unknown() (gateway string, first int, isUnknown bool) {
+	gateway, number, _ := strings.CutLast(s.Name, "/")
+	first, _ = strconv.Atoi(number) // 0 refuses the most
+	return gateway, first, s.Protocol == unknownHosts
+}
+
+// firstOpen returns the first generation under which an unknown host is admitted.
+func (rec nameRecord) firstOpen() (generation int) {
+	covers := func(s staleHost) bool {
+		_, first, isUnknown := s.unknown()
+		return isUnknown && first <= generation && generation <= s.Generation
+	}
+	for i := slices.IndexFunc(rec.Stale, covers); i >= 0; i = slices.IndexFunc(rec.Stale, covers) {
+		generation = rec.Stale[i].Generation + 1
+	}
+	return generation
+}
+
+// RefuseUnknownHosts durably gives a volume's name a new generation, and closes the earlier ones to
+// other computers. It is for a volume that may replace one whose hosts are not known.
+func (t *Table) RefuseUnknownHosts(name string) error {
+	a := &t.attachments
+	a.mu.Lock()
+	a.refuseUnknownLocked(name, "", 0)
+	a.mu.Unlock()
+
+	return t.saveNames()
+}
+
+// refuseUnknownLocked refuses the hosts that a gateway may have admitted under the generation first,
+// or a later one.
+func (a *attachments) refuseUnknownLocked(name, gateway string, first int) {
+	hosts := hostKey{Protocol: unknownHosts, Name: gateway + "/" + strconv.Itoa(first)}
+	a.markLocked(name, staleHost{hosts, a.names[name].Generation + a.skip(), time.Now().UTC()})
+}
+
+// randomSkip keeps a new generation apart from those that another gateway has issued unseen, one at
+// a time or with a skip of its own.
+func randomSkip() int { return 1000 + rand.IntN(89_000) }
