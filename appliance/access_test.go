@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/gateway/access"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/nbd/client"
@@ -185,6 +186,59 @@ func TestAccessRules(t *testing.T) {
 
 	if _, err := s.frontends.SetAccess(t.Context(), "v", api.Access{Revision: 1}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a change of old rules: %v, want conflict", err)
+	}
+}
+
+// A change that must keep the sessions names the host that it would disconnect.
+func TestRulesKeepSessions(t *testing.T) {
+	s := oneVolumeSystem(t)
+	host := dial(t, s, "v")
+	defer func() { _ = host.Close() }()
+
+	other := api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}, KeepSessions: new(true)}
+	if _, err := s.frontends.SetAccess(t.Context(), "v", other); !errors.Is(err, api.ErrConflict) ||
+		!strings.Contains(err.Error(), "would disconnect NBD client at 127.0.0.1") {
+		t.Errorf("rules that exclude the host: %v", err)
+	}
+
+	other.Hosts = append(other.Hosts, api.AccessEntry{Name: "127.0.0.1"})
+	rule(t, s, other)
+	if err := host.WriteAt(make([]byte, 512), 0, false); err != nil {
+		t.Error(err)
+	}
+}
+
+// NBD that is open beside a secret raises the alert until an operator confirms that.
+func TestInheritedBypassIsUnconfirmed(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
+	s := start(t, api.RoleAll, c)
+	g, v, err := s.groups.Volume("v")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// These are the rules as earlier releases store them.
+	old := access.Rules{Hosts: []access.Entry{{Name: "192.0.2.0/24"}}, Users: []access.User{{Name: "a", Secret: "a secret of the test"}}}
+	if _, err := g.Shared.Access.Set(t.Context(), v.ID().UUID, "v", old); err != nil {
+		t.Fatal(err)
+	}
+
+	rules := api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.0/24"}}, Users: []api.AccessUser{{Name: "a"}}, Sharing: true}
+	rule(t, s, rules)
+	if alert := s.frontends.UnconfirmedAccess()["v"]; !strings.Contains(alert.Action, "v --require-auth off") {
+		t.Errorf("after another change, the alert is %+v", alert)
+	}
+
+	rules.RequireAuth = new(false)
+	rule(t, s, rules)
+	stop(t, s)
+
+	s = start(t, api.RoleAll, c)
+	defer stop(t, s)
+	shown, err := s.frontends.Access(t.Context(), "v")
+	if alerts := s.frontends.UnconfirmedAccess(); len(alerts) > 0 || err != nil || len(shown.Hosts) != 1 {
+		t.Errorf("after the confirmation and a restart: %+v, %+v, %v", alerts, shown, err)
 	}
 }
 

@@ -149,7 +149,6 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	nodeGate := gate.New("") // at a provider node, all groups share one gate
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, s.frontends, nodeGate)
 	s.plans = planservice.New(p, planservice.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
-	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations)
 
 	s.failbacks = failbackservice.New(failbackservice.Components{

@@ -14,7 +14,7 @@ type Access struct {
 	Hosts      []AccessEntry `json:"hosts" request:"optional" doc:"addresses and networks, unix for the Unix sockets, or in a request all for everybody; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" request:"optional" doc:"iSCSI names; iSCSI"`
 	Users      []AccessUser  `json:"users" request:"optional" doc:"CHAP names; iSCSI"`
-	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"the target's own name and secret, for mutual CHAP"`
+	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"the target's own name and secret, for mutual CHAP; a request that names users without it removes it"`
 	TLS        []AccessEntry `json:"tls" request:"optional" doc:"names in client certificates; NBD"`
 	ReadOnly   bool          `json:"read_only" request:"optional" doc:"nobody may write"`
 	Sharing    bool          `json:"sharing" request:"optional" doc:"several clients may write at a time"`
@@ -22,7 +22,9 @@ type Access struct {
 	LocalOnly  bool          `json:"local_only,omitempty" doc:"other computers and users are refused, because the volume has no rules; ignored in a request"`
 
 	RequireAuth *bool `json:"require_auth,omitempty" doc:"if there are users or tls entries, a protocol that can check neither is closed; absent in a request: true, unless the volume already has such entries without it"`
-	Unconfirmed bool  `json:"unconfirmed,omitempty" doc:"the upgrade has set the hosts, because the volume was open; a request without this field confirms them"`
+	Unconfirmed bool  `json:"unconfirmed,omitempty" doc:"the upgrade has set the hosts, because the volume was open; a request that names hosts without this field confirms them"`
+
+	KeepSessions *bool `json:"keep_sessions,omitempty" doc:"in a request: refuse a change that would disconnect a client, and name those clients"`
 
 	Protocols []ProtocolAccess `json:"protocols,omitempty" doc:"the effect of the rules on each protocol; ignored in a request"`
 	Warning   string           `json:"warning,omitempty" doc:"one protocol admits hosts without the authentication that the other one requires; ignored in a request"`

@@ -25,7 +25,7 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	}
 
 	return fmt.Sprintf("anyone who can reach %s may %s volume %s", strings.Join(open, " or "), may, volume),
-		fmt.Sprintf("weir volume access set %s --host ADDRESS", shell.Word(volume))
+		fmt.Sprintf("weir volume access set %s --host '' --host ADDRESS", shell.Word(volume))
 }
 
 // RequireAuthCommand returns the command that resolves Access.Warning.

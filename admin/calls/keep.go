@@ -68,6 +68,25 @@ func keepRule(rule *api.Retention, now api.Retention, body []byte) {
 	*rule = now
 }
 
+// keepAccess stores the present rules of the kinds that a request leaves out. The daemon decides what
+// a missing RequireAuth means.
+func keepAccess(in *ToVolume[api.Access], now api.Access, body []byte) {
+	named := namedIn[struct{ Hosts, Initiators, Users, TLS json.RawMessage }](body)
+	in.Body = api.Access{ReadOnly: now.ReadOnly, Sharing: now.Sharing, Revision: now.Revision}
+	if named.Hosts == nil {
+		in.Body.Hosts, in.Body.Unconfirmed = now.Hosts, now.Unconfirmed
+	}
+	if named.Initiators == nil {
+		in.Body.Initiators = now.Initiators
+	}
+	if named.Users == nil {
+		in.Body.Users, in.Body.Mutual = now.Users, now.Mutual
+	}
+	if named.TLS == nil {
+		in.Body.TLS = now.TLS
+	}
+}
+
 // allFields returns the JSON form of a body in which only nil pointers are left out. Otherwise a Go
 // program could not set a field to zero in a call that has a keeper.
 func allFields(v reflect.Value) any {

@@ -60,8 +60,9 @@ var (
 	})
 
 	SetAccess = declare[ToVolume[api.Access], api.Access]("setAccess", "PUT /volumes/{volume}/access", Spec{
-		Summary: "Replace the access rules of a volume; hosts that no longer match are disconnected",
+		Summary: "Change the access rules of a volume; hosts that no longer match are disconnected",
 		State:   whole(GetAccess),
+		keeps:   keeping(GetAccess, keepAccess),
 	})
 
 	DropSession = declare[OfSession, None]("dropSession", "DELETE /sessions/{session}", Spec{

@@ -39,7 +39,7 @@ func (c *Client) Access(ctx context.Context, volume string) (api.Access, error) 
 	return Do(ctx, c, calls.GetAccess, calls.OfVolume{Volume: volume})
 }
 
-// SetAccess replaces the rules that say who may attach a volume. Users without secret keep theirs.
+// SetAccess replaces all rules that say who may attach a volume. Users without secret keep theirs.
 func (c *Client) SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error) {
 	return Do(ctx, c, calls.SetAccess, calls.ToVolume[api.Access]{Volume: volume, Body: a})
 }

@@ -216,7 +216,7 @@ var All = []Rule{
 		Name:    "access_unconfirmed",
 		Level:   "warning",
 		Runbook: "guide/upgrade.md#restrict-the-volumes-that-were-open",
-		About:   "a volume was open to everybody before the upgrade, and its access rule has not been narrowed or confirmed",
+		About:   "a volume is open as it was before the upgrade, and its access rules have not been narrowed or confirmed",
 	},
 	{
 		Name:    "conversion_waits",

@@ -87,10 +87,13 @@ func checkClosedPoints(standby, source *host) {
 		server, other   *host
 		address, export string
 	}{{source, standby, "10.1.0.2", "/late-vda@" + end}, {standby, source, "10.2.0.2", "/late-vda@copy"}} {
-		c.server.run(asQEMU + read + "127.0.0.1" + c.export)
+		c.server.run(read + "127.0.0.1" + c.export)
 		c.server.fails(asNobody+read+"127.0.0.1"+c.export, closed)
 		c.other.fails(read+c.address+c.export, closed)
 	}
+
+	standby.run(asQEMU + read + "127.0.0.1/late-vda@copy")
+	source.fails(asQEMU+read+"127.0.0.1/late-vda@"+end, closed)
 
 	standby.run("systemctl restart weir-provider")
 	source.fails(read+"10.2.0.2/late-vda@copy", closed)

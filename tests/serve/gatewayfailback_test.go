@@ -60,7 +60,7 @@ func TestGatewayFailsBack(t *testing.T) {
 	}
 
 	writeAll(10)
-	s.weir(s.gw2, "volume access set ds --host 127.0.0.1 --host 192.0.2.8")
+	s.weir(s.gw2, "volume access set ds --host= --host 127.0.0.1 --host 192.0.2.8")
 	s.gw1 = s.start(s.gw1.Spec)
 	s.shows(s.gw1, "status", "weir failback gw1\n")
 	s.shows(s.p1, "status", "weir failback gw1\n")

@@ -69,7 +69,7 @@ func (v *volume) changeAccess() {
 	v.secret = fmt.Sprintf("%016x", v.rand.Uint64())
 	sharing := map[bool]string{true: "on", false: "off"}[v.shared]
 	v.weir(v.serving, "volume", "access", "set", v.name, "--user", chapUser+"="+v.file("secret", []byte(v.secret)),
-		"--initiator", initiatorName(1), "--initiator", initiatorName(2), "--sharing", sharing)
+		"--initiator", initiatorName(1), "--initiator", initiatorName(2), "--sharing", sharing, "--yes")
 }
 
 // inquire returns the identifiers that libiscsi reads.

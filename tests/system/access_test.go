@@ -153,7 +153,7 @@ func TestTLS(t *testing.T) {
 	ca.issue(stranger, "unused", "x") // the right ca-cert.pem, the wrong client certificate
 	fails(t, ctx, "nbdinfo", "--size", uri(stranger))
 
-	weir(t, ctx, d, "volume", "access", "set", "v", "--tls", "backup,ro")
+	weir(t, ctx, d, "volume", "access", "set", "v", "--tls", "backup,ro", "--yes")
 	fails(t, ctx, "nbdinfo", "--size", uri(dir))
 	wants(t, fails(t, ctx, "qemu-img", "info", tls, "--image-opts", "driver=nbd,host="+host+",port="+port+",export=v,tls-creds=t"),
 		"volume v cannot be attached by web")

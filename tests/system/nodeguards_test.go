@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -117,6 +118,7 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	tls := []string{"--nbd-tls", "allow", "--nbd-tls-cert", web + "/server-cert.pem", "--nbd-tls-key", web + "/server-key.pem", "--nbd-tls-clients", web + "/ca-cert.pem"}
 	d := restartWith(t, ctx, s.gateway, tls...)
 	const secret = "twelve-or-more"
+	testenv.NeedRoot(t, "run a client as another user")
 	move := []string{"migrate", "start", "--instant"}
 	for volume, rules := range map[string]api.Access{
 		"host": {Hosts: []api.AccessEntry{{Name: "127.7.7.7"}}},
@@ -140,7 +142,8 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 		t.Helper()
 		v := servedBy(t, ctx, node, clone)
 		for _, x := range v {
-			fails(t, ctx, "nbdinfo", "--size", x.Attach.NBD)
+			run(t, ctx, "nbdinfo", "--size", x.Attach.NBD) // the node's own administrator
+			fails(t, ctx, "setpriv", "--reuid", "65534", "nbdinfo", "--size", x.Attach.NBD)
 			fails(t, ctx, "iscsi-inq", x.Attach.ISCSI)
 		}
 
@@ -155,13 +158,18 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	host := guarded("cutover-")["host"]
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.0.0.1")
 	testenv.Eventually(t, "the node lets the host in", func() error {
-		_, err := harness.Run(ctx, "nbdinfo", "--size", host.Attach.NBD)
+		_, err := harness.Run(ctx, "iscsi-inq", host.Attach.ISCSI)
 		return err
 	})
 
-	attached := dialNBD(t, node, host.Export)
+	attached, err := initiator.Dial(ctx, node.Addresses.ISCSI, strings.Split(host.Attach.ISCSI, "/")[3], initiator.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer attached.Close()
+
 	wants(t, weir(t, ctx, node, "session", "list"), host.Export)
-	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.7.7.7")
+	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "", "--host", "127.7.7.7")
 
 	testenv.Eventually(t, "the node cuts the host off", func() error {
 		if attached.Flush() == nil {

@@ -95,6 +95,12 @@ var settingCases = []settingCase{
 		changed: `"mode":"sync"`, kept: `"degrade_after":30`,
 	},
 	{
+		call: calls.SetAccess.Spec, path: "/volumes/v/access",
+		both: `{"hosts": [{"name": "192.0.2.1"}], "users": [{"name": "ann", "secret": "a long enough secret"}]}`,
+		one:  `{"hosts": [{"name": "192.0.2.2"}]}`, command: "volume access set v --host 192.0.2.2",
+		changed: `{"name":"192.0.2.2"}`, kept: `"users":[{"name":"ann"}]`,
+	},
+	{
 		call: calls.SetAutopilot.Spec, path: "/cluster/autopilot",
 		both: `{"cleanup": true, "grace_seconds": 600}`, one: `{"grace_seconds": 1200}`, command: "cluster autopilot --grace 20m",
 		changed: `"grace_seconds":1200`, kept: `"cleanup":true`,
@@ -125,7 +131,7 @@ var settingCases = []settingCase{
 var callsWithoutCase = map[string]string{
 	"it has one setting": "setQuota setMinimumRetention setPackaging setWrites resizeVolume pauseProtection setTimeServers " +
 		"setSystemClock changePassword",
-	"it replaces a document":             "setMachine setPlan setServiceSettings setSystemNetwork setAccess setUp",
+	"it replaces a document":             "setMachine setPlan setServiceSettings setSystemNetwork setUp",
 	"it adds or removes what it names":   "changeSite grantGroup",
 	"its second field locates the first": "setProtectionStandby",
 	"the tests of protected machines do": "protectVMs enrollServer",

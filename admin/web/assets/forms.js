@@ -159,7 +159,8 @@
       else if (field.dataset.in !== "path") put(rows.get(row) ?? body, field.name.split("."), value);
     }
     for (const [row, object] of rows) {
-      if (Object.values(object).some((v) => typeof v === "string" && v)) (body[row.dataset.row] ??= []).push(object);
+      const list = body[row.dataset.row] ??= []; // a missing list would keep the present entries
+      if (Object.values(object).some((v) => typeof v === "string" && v)) list.push(object);
     }
     return { body, query: query.size ? "?" + query : "" };
   }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
@@ -15,6 +16,16 @@ import (
 // storage and the sessions that they no longer allow have ended. After ErrRule or ErrConflict,
 // nothing has changed. Sharing cannot be turned off while several clients are writing.
 func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules) (Rules, error) {
+	return t.set(ctx, volume, name, r, false)
+}
+
+// SetKeepingSessions is like Set, but returns ErrConflict with the names of the clients that the
+// rules would disconnect, if there are any.
+func (t *Table) SetKeepingSessions(ctx context.Context, volume ident.UUID, name string, r Rules) (Rules, error) {
+	return t.set(ctx, volume, name, r, true)
+}
+
+func (t *Table) set(ctx context.Context, volume ident.UUID, name string, r Rules, keepSessions bool) (Rules, error) {
 	r = r.clone()
 	t.mu.Lock()
 	old := t.mu.records[volume].rules
@@ -29,6 +40,9 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 	}
 	if err == nil {
 		err = t.sharedLocked(volume, &r)
+	}
+	if err == nil && keepSessions {
+		err = errWouldDisconnect(t.excludedLocked(volume, &r))
 	}
 
 	if err == nil {
@@ -137,24 +151,44 @@ func (t *Table) addLocked(records map[ident.UUID]record) {
 	t.wakeLocked()
 }
 
-// disconnectLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed
-// by r, and returns their IDs.
-func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
-	var cut []uint64
+// excludedLocked returns the sessions whose access, read-only mode or CHAP secret is changed by r.
+func (t *Table) excludedLocked(volume ident.UUID, r *Rules) (excluded []*Session) {
 	for _, id := range t.sortedSessionsLocked() {
 		p := t.mu.sessions[id]
 		if p.Volume != volume {
 			continue
 		}
+
 		ro, err := r.check(base(p.Name), p.Client)
 		u, _ := r.user(p.Client.User)
-		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret)
-		if !stays {
-			p.cut(errors.New("the access rules of the volume have changed"))
-			cut = append(cut, id)
+		keepsSecret := len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret
+		if err != nil || p.Reader != (ro || p.fixed) || !keepsSecret {
+			excluded = append(excluded, p)
 		}
 	}
+	return excluded
+}
 
+// errWouldDisconnect returns nil without sessions.
+func errWouldDisconnect(sessions []*Session) error {
+	if len(sessions) == 0 {
+		return nil
+	}
+
+	var clients []string
+	for _, p := range sessions {
+		clients = append(clients, fmt.Sprintf("%s from %s", p.Client, p.Name))
+	}
+	return api.Advise(fmt.Errorf("%w: it would disconnect %s", ErrConflict, strings.Join(clients, ", ")),
+		"nothing was changed. Admit these hosts too, or add --yes to disconnect them")
+}
+
+// disconnectLocked disconnects the sessions that r excludes, and returns their IDs.
+func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) (cut []uint64) {
+	for _, p := range t.excludedLocked(volume, r) {
+		p.cut(errors.New("the access rules of the volume have changed"))
+		cut = append(cut, p.ID)
+	}
 	return cut
 }
 

@@ -31,6 +31,7 @@ type Client struct {
 	TLS       []string   // names in the verified client certificate, if any; the first is for display
 
 	Privileged  bool // it runs on this computer, and its user could read the data anyway
+	AtNode      bool // it attaches a clone at a daemon that has no gateway
 	SocketOwner int  // ID of the process on this computer that has the TCP connection; 0 if it is not known
 
 	Outdated bool // it attaches a volume that is outdated; see Table.checkOutdated
@@ -87,6 +88,15 @@ func refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprint
 
 // check reports whether c is limited to reading. It returns a Refusal if c may not attach at all.
 func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
+	readOnly, err = r.match(volume, c)
+	if err != nil && c.alwaysAdmitted() {
+		return r.ReadOnly, nil
+	}
+	return readOnly, err
+}
+
+// match is check without the exception for the daemon's own clients.
+func (r *Rules) match(volume string, c Client) (readOnly bool, err error) {
 	if r.LocalOver(c.Protocol) {
 		if !c.trusted() {
 			return false, r.refuseStranger(volume, c)

@@ -12,9 +12,10 @@
 //	users       CHAP names and secrets; iSCSI
 //	tls         names in client certificates; NBD
 //
-// A frontend that can check none of a volume's rules refuses all clients of that volume. Each rule
-// grants read-write or read-only access. If any kind of rule grants a client only read access, the
-// client is read-only.
+// A frontend that can check none of a volume's rules refuses all clients of that volume, except those
+// of Client.alwaysAdmitted. Each rule grants
+// read-write or read-only access. If any kind of rule grants a client only read access, the client is
+// read-only.
 //
 // # Upgrade
 //

@@ -8,6 +8,13 @@ import (
 // trusted relies on the mode of a Unix socket, which admits only its owner and its group.
 func (c Client) trusted() bool { return c.Process > 0 || c.Privileged }
 
+// alwaysAdmitted reports whether no rule keeps the client out, so that the rules for a volume's hosts
+// cannot stop a recovery. At a gateway's TCP port, a privileged process may be a proxy for hosts. A
+// client with a certificate has named itself as a host.
+func (c Client) alwaysAdmitted() bool {
+	return c.Protocol == NBD && len(c.TLS) == 0 && (c.Process > 0 || (c.Privileged && c.AtNode))
+}
+
 // address returns the entry of Rules.Hosts that admits the client.
 func (c Client) address() string {
 	if !c.Addr.IsValid() {

@@ -33,6 +33,11 @@ func stranger(c Client) Client {
 	return c
 }
 
+func atNode(c Client) Client {
+	c.AtNode = true
+	return c
+}
+
 func nbdAt(addr string, names ...string) Client {
 	return Client{Protocol: NBD, Addr: netip.MustParseAddr(addr), Remote: addr + ":1", TLS: names, Privileged: true}
 }

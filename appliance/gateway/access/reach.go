@@ -8,22 +8,30 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// unconfirmedMark is the last of the stored hosts while Rules.Unconfirmed is set. No client has this
-// address, which is in the discard-only block of RFC 6666. Release 0.8.0 refuses unknown fields in
-// the rules file, but keeps this entry and passes it on.
-var unconfirmedMark = Entry{Name: "100::1"}
+// A mark is the last of the stored hosts while Rules.Unconfirmed or Rules.BypassConfirmed is set. No
+// client has these addresses, which are in the discard-only block of RFC 6666. Earlier releases refuse
+// unknown fields in the rules file, but keep such an entry and pass it on.
+var (
+	unconfirmedMark = Entry{Name: "100::1"}
+	bypassMark      = Entry{Name: "100::2"}
+)
 
 func (r *Rules) storedHosts() []Entry {
-	if r.Unconfirmed {
+	switch {
+	case r.Unconfirmed:
 		return append(slices.Clip(r.Hosts), unconfirmedMark)
+	case r.BypassConfirmed:
+		return append(slices.Clip(r.Hosts), bypassMark)
 	}
 	return r.Hosts
 }
 
 func (r *Rules) setStoredHosts(hosts []Entry) {
 	r.Hosts = hosts
-	if last := len(hosts) - 1; last > 0 && hosts[last] == unconfirmedMark {
-		r.Hosts, r.Unconfirmed = hosts[:last], true
+	if last := len(hosts) - 1; last > 0 && (hosts[last] == unconfirmedMark || hosts[last] == bypassMark) {
+		r.Hosts = hosts[:last]
+		r.Unconfirmed = hosts[last] == unconfirmedMark
+		r.BypassConfirmed = hosts[last] == bypassMark
 	}
 }
 
@@ -99,7 +107,8 @@ func (t *Table) noteSeenLocked(volume ident.UUID, c Client) {
 	}
 }
 
-// Unconfirmed describes a volume that still has the rule of RecordReach.
+// Unconfirmed describes a volume that still has the rule of RecordReach. It is empty for one that may
+// have an unconfirmed bypass instead.
 type Unconfirmed struct {
 	Network bool     // the rule admits other computers
 	Seen    []string // the addresses of the known clients, sorted
@@ -114,6 +123,9 @@ func (t *Table) UnconfirmedVolumes() map[ident.UUID]Unconfirmed {
 
 	out := make(map[ident.UUID]Unconfirmed)
 	for id, rec := range t.mu.records {
+		if rec.rules.mayBypass() && !rec.rules.BypassConfirmed {
+			out[id] = Unconfirmed{}
+		}
 		if !rec.rules.Unconfirmed {
 			continue
 		}

@@ -65,6 +65,8 @@ type Rules struct {
 
 	RequireAuth bool // a protocol that can check neither Users nor TLS is closed; false if both are empty
 	Unconfirmed bool // Hosts is from Table.RecordReach, and not from an operator
+
+	BypassConfirmed bool // an operator has turned RequireAuth off, and not an upgrade
 }
 
 // Empty reports whether the rules name nobody.
@@ -75,6 +77,11 @@ func (r *Rules) Empty() bool {
 // OnlyUsers reports whether the rules name CHAP users and nothing else.
 func (r *Rules) OnlyUsers() bool {
 	return len(r.Users) > 0 && len(r.Initiators)+len(r.TLS)+len(r.Hosts) == 0
+}
+
+// mayBypass reports whether one protocol may be open without the credentials that the other requires.
+func (r *Rules) mayBypass() bool {
+	return len(r.Users)+len(r.TLS) > 0 && !r.RequireAuth && !r.OnlyUsers()
 }
 
 // LocalOver reports whether protocol d admits the trusted clients, and nobody else. That holds
@@ -117,6 +124,7 @@ func (r *Rules) normalize() error {
 	r.RequireAuth = r.RequireAuth && len(r.Users)+len(r.TLS) > 0
 	r.Unconfirmed = r.Unconfirmed && len(r.Hosts) > 0
 	r.Hosts = expandAll(r.Hosts)
+	r.BypassConfirmed = r.BypassConfirmed && r.mayBypass() && len(r.Hosts) > 0 && len(r.Hosts) < entriesMax // it is stored as a host
 
 	errs := []error{
 		api.At("initiators", entries("initiator", r.Initiators, normalInitiator)), api.At("tls", entries("TLS name", r.TLS, normalTLS)),

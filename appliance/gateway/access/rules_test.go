@@ -124,7 +124,11 @@ func TestCheck(t *testing.T) {
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", ""), "ro"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:three", ""), "no"},
 		{"initiators", nbdAt("10.0.0.1"), "no"}, // a frontend that has no rules admits nobody
-		{"initiators", atSocket(7), "no"},
+		{"initiators", atSocket(7), "rw"},
+		{"users", atSocket(7), "rw"},
+		{"users", atNode(nbdAt("127.0.0.1")), "rw"},
+		{"users", atNode(stranger(nbdAt("127.0.0.1"))), "no"},
+		{"users", atNode(initiatorAt("127.0.0.1", iqn, "")), "no"},
 		{"users", initiatorAt("10.0.0.1", iqn, "alice"), "rw"},
 		{"users", initiatorAt("10.0.0.1", iqn, "bob"), "ro"},
 		{"users", initiatorAt("10.0.0.1", iqn, ""), "no"},
@@ -146,7 +150,7 @@ func TestCheck(t *testing.T) {
 		{"host+tls", nbdAt("10.0.0.1", "web"), "rw"},
 		{"host+tls", nbdAt("10.0.0.2", "web"), "no"},
 		{"host+tls", nbdAt("10.0.0.1"), "no"},
-		{"host+tls", atSocket(7), "no"},
+		{"host+tls", atSocket(7), "rw"},
 	} {
 		r := rules[tc.rules]
 		ro, err := r.check("web", tc.client)

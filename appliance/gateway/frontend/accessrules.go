@@ -48,7 +48,12 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
 
-	r, err := s.admission.table.Set(ctx, id, name, changedRules(s.admission.table.Rules(id), in))
+	set := s.admission.table.Set
+	if in.KeepSessions != nil && *in.KeepSessions {
+		set = s.admission.table.SetKeepingSessions
+	}
+
+	r, err := set(ctx, id, name, changedRules(s.admission.table.Rules(id), in))
 	if err != nil {
 		return api.Access{}, apierr.Wrap(err)
 	}
@@ -86,6 +91,7 @@ func changedRules(old access.Rules, in api.Access) access.Rules {
 		r.RequireAuth = !wasOpen && !staysLocal
 	}
 
+	r.BypassConfirmed = old.BypassConfirmed || in.RequireAuth != nil
 	return r
 }
 
@@ -289,14 +295,6 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 	}
 
 	return &rpc.GroupSettingsReply{Stored: stored}, err
-}
-
-// MissingHypervisorRule is access.Table.MissingHypervisorRule for the clones at a provider node.
-func (s *Servers) MissingHypervisorRule(group, volume ident.UUID) (host string) {
-	if s.proc.CheckStarted() != nil { // the rules are not loaded yet
-		return ""
-	}
-	return s.admission.table.MissingHypervisorRule(access.Key(group, volume), s.proc.Addresses().NBDListeners)
 }
 
 // attachable reports whether any client could meet the rules at a machine's servers.

@@ -113,11 +113,12 @@ func addressOf(a net.Addr) netip.Addr {
 
 // authorize is called by the NBD server before it reveals an export.
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
-	c := nbdClient(p)
-	if rules := g.table.Rules(e.Owner); rules.LocalOver(access.NBD) {
-		c.Privileged = privileged(p.Addr, p.Local)
-	}
 	name, _ := targetname.ParseExport(e.Name)
+	c := nbdClient(p)
+	c.AtNode = !g.proc.HasGateway()
+	if rules := g.table.Rules(e.Owner); c.AtNode || rules.LocalOver(access.NBD) {
+		c.Privileged = g.privilegedFor(name, p.Addr, p.Local)
+	}
 	ro, err := g.table.Check(e.Owner, name, c)
 	return nbd.Access{ReadOnly: ro}, g.refused("nbd", name, c, err)
 }
@@ -126,7 +127,8 @@ func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) 
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	name, generation := targetname.ParseExport(a.Export.Name)
 	c := nbdClient(a.Peer)
-	c.Privileged = privileged(a.Peer.Addr, a.Peer.Local)
+	c.AtNode = !g.proc.HasGateway()
+	c.Privileged = g.privilegedFor(name, a.Peer.Addr, a.Peer.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer.Addr)
 	c.Generation = generation
 	c.Device = g.recordedDevice(name, a.Export.ID)
@@ -172,7 +174,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	g := s.admission
 	name := a.Target.Alias
 	c := iscsiClient(a)
-	c.Privileged = privileged(a.Peer, a.Local)
+	c.Privileged = g.privilegedFor(name, a.Peer, a.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer)
 	c.Generation = a.Target.Generation
 	c.Device = g.recordedDevice(name, a.Target.ID)

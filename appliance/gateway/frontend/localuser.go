@@ -6,14 +6,29 @@ import (
 	"os/user"
 	"slices"
 	"strconv"
+
+	"github.com/weirstor/weir/raftstore/clone"
 )
 
 // qemuUsers are the users under which the distributions' libvirt runs QEMU.
 var qemuUsers = []string{"libvirt-qemu", "qemu"}
 
-// privileged reports whether a client runs on this computer as root, as the daemon's user, or as
-// libvirt's QEMU. server is the other end of its connection.
-func privileged(client, server net.Addr) bool {
+// privileged reports whether a client runs on this computer as root or as the daemon's user. server
+// is the other end of its connection.
+func privileged(client, server net.Addr) bool { return ownedBy(client, server, isAdministrator) }
+
+// privilegedFor is privileged for a client of the named export. Drills and failovers run on clones,
+// so libvirt's QEMU may open those. It gets nothing else, because a guest with user networking
+// connects as its QEMU.
+func (g *admission) privilegedFor(export string, client, server net.Addr) bool {
+	return ownedBy(client, server, func(uid string) bool {
+		isExport := func(d *clone.Device) bool { return d.Name() == export }
+		return isAdministrator(uid) || (isQEMU(uid) && slices.ContainsFunc(g.clones.CloneDevices(), isExport))
+	})
+}
+
+// ownedBy reports whether a client runs on this computer as a user that accepts selects by ID.
+func ownedBy(client, server net.Addr, accepts func(uid string) bool) bool {
 	from, isTCP := client.(*net.TCPAddr)
 	to, isKnown := server.(*net.TCPAddr)
 	if !isTCP || !isKnown {
@@ -22,7 +37,7 @@ func privileged(client, server net.Addr) bool {
 
 	// Only a client on this computer has a socket with both ends of the connection.
 	if s, found := connectedSocket(from.AddrPort(), to.AddrPort()); found {
-		return !unprivileged(s)
+		return accepts(s.uid)
 	}
 
 	// The kernel has no sock_diag, or the socket is bound to an interface. This search ignores the
@@ -31,14 +46,12 @@ func privileged(client, server net.Addr) bool {
 		return false
 	}
 	owners := socketsAt(from.AddrPort())
-	return len(owners) > 0 && !slices.ContainsFunc(owners, unprivileged)
+	return len(owners) > 0 && !slices.ContainsFunc(owners, func(s socket) bool { return !accepts(s.uid) })
 }
 
-func unprivileged(s socket) bool {
-	uid := s.uid
-	if uid == "0" || uid == strconv.Itoa(os.Geteuid()) {
-		return false
-	}
+func isAdministrator(uid string) bool { return uid == "0" || uid == strconv.Itoa(os.Geteuid()) }
+
+func isQEMU(uid string) bool {
 	u, err := user.LookupId(uid)
-	return err != nil || !slices.Contains(qemuUsers, u.Username)
+	return err == nil && slices.Contains(qemuUsers, u.Username)
 }

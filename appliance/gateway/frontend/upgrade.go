@@ -139,8 +139,8 @@ func (p ports) reach() access.Reach {
 	return reach
 }
 
-// UnconfirmedAccess describes each volume that still has the rule of the upgrade, by the name that
-// weir volume access takes.
+// UnconfirmedAccess describes each volume that is open in a way that only an upgrade has chosen, by
+// the name that weir volume access takes.
 func (s *Servers) UnconfirmedAccess() map[string]api.Health {
 	if s.proc.CheckStarted() != nil { // the rules are not loaded yet
 		return nil
@@ -168,10 +168,30 @@ func (s *Servers) UnconfirmedAccess() map[string]api.Health {
 		if owner, _, _ := s.ruleOwner(name); owner != id { // a deleted volume whose name is in use again
 			name = id.String()
 		}
-		out[name] = describeUnconfirmed(name, u)
+
+		switch rules := s.describeRules(name, s.admission.table.Rules(id)); {
+		case rules.Unconfirmed:
+			out[name] = describeUnconfirmed(name, u)
+		case rules.Warning != "":
+			out[name] = describeBypass(name, rules)
+		}
 	}
 
 	return out
+}
+
+func describeBypass(volume string, rules api.Access) api.Health {
+	confirm := "weir volume access set " + shell.Word(volume) + " --require-auth off"
+	if len(rules.Hosts) == 0 { // the confirmation is stored among the hosts
+		confirm += " --host " + api.AllHosts
+	}
+
+	return api.Health{
+		Reason: rules.Warning + ", as before the upgrade",
+		Action: api.Steps(
+			api.Step("to close that protocol, run", api.RequireAuthCommand(volume)),
+			api.Step("or, to keep it open, run", confirm)),
+	}
 }
 
 func describeUnconfirmed(volume string, u access.Unconfirmed) api.Health {

@@ -110,7 +110,7 @@ func netdev(nic machinedef.NIC, n Network) string {
 	case n.Bridge != "":
 		return "bridge,br=" + escapeCommas(n.Bridge)
 	case n.Libvirt != "":
-		return "user"
+		return "user,restrict=on" // otherwise the guest reaches this computer's ports with QEMU's rights
 	}
 	return fmt.Sprintf("socket,udp=%s,localaddr=%s", n.Tunnel.Remote, n.Tunnel.Local)
 }

@@ -17,7 +17,7 @@ import (
 const ovmfDir = "/usr/share/OVMF/"
 
 // CommandLine validates the machine and returns a shell command that starts it in QEMU. A libvirt
-// network becomes QEMU's user network, which also offers NAT and DHCP.
+// network becomes QEMU's restricted user network, which offers only DHCP.
 func (m *Machine) CommandLine() (string, error) {
 	if err := m.check(); err != nil {
 		return "", err

@@ -116,7 +116,6 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		f.checkUsable(m, machines[i])
 		definitions[m.Group] = machines[i].Definition
 		f.checkVolumes(m.Group, g, disks, s.node())
-		s.checkAccess(&f, m.Group, g)
 		f.checkChecks(m, s.proc.Config.CheckHooks)
 	}
 
@@ -239,26 +238,6 @@ func (f *findings) checkVolumes(group string, g *rpc.GroupStatus, disks []api.Di
 
 	if len(without) > 0 {
 		f.warn("%s has no usable standby disk for %s. A failover uses a clone instead, but a move needs the disk.", group, strings.Join(without, ", "))
-	}
-}
-
-// checkAccess warns of access rules that keep the hypervisor from the clones of a group. Standby
-// disks do not depend on them.
-func (s *Service) checkAccess(f *findings, group string, g *rpc.GroupStatus) {
-	if s.MissingRule == nil {
-		return
-	}
-
-	id, _ := rpc.ToUUID(g.GetGroup()) // the cluster's IDs are valid
-	for _, v := range g.GetVolumes() {
-		volume, _ := rpc.ToUUID(v.GetVolume())
-		if host := s.MissingRule(id, volume); host != "" {
-			// No command is given for the change, because a new list of hosts disconnects those
-			// that it leaves out.
-			f.warn("The access rules of volume %s of %s keep the hypervisor from writing to its clones, so a drill or a failover to an "+
-				"earlier point would fail. They must also admit the host %s over NBD. %s", v.GetName(), group, host,
-				api.Step("To see them, run on "+g.GetGatewayName(), "weir volume access show "+shell.Word(v.GetName())))
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package planservice
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 )
@@ -72,20 +70,6 @@ func TestReadinessProblems(t *testing.T) {
 			if err != nil || !got.Readiness.Ready() || strings.Contains(fmt.Sprint(got.Readiness.Warnings), "about 2h54m46s for 2.0 TiB") != want {
 				s.t.Error(kind, got.Readiness, err)
 			}
-		}
-	})
-
-	scenario(t, "access rules", func(s *fakeSite) {
-		s.service.MissingRule = func(group, _ ident.UUID) string {
-			if bytes.Equal(group[:], s.db.Group) {
-				return "unix"
-			}
-			return ""
-		}
-		got, err := s.service.CheckPlan(s.t.Context(), "shop")
-		text := fmt.Sprint(got.Readiness.Warnings)
-		if err != nil || !got.Readiness.Ready() || strings.Count(text, "the host unix") != len(s.db.Volumes) || !strings.Contains(text, "of gw/db keep the hypervisor") {
-			s.t.Error(got.Readiness, err)
 		}
 	})
 

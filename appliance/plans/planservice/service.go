@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/appliance/gateway/gate"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/plans/planrun"
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -56,10 +55,6 @@ type Service struct {
 	store       store
 	hypervisors hypervisorChecker
 	space       func(path string) reserve.Space
-
-	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "".
-	// It is set before Start, and may be nil.
-	MissingRule func(group, volume ident.UUID) string
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	trials  fileTrials

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,16 +39,18 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	f := &accessFlags{requireAuth: true}
 	set := &cobra.Command{
 		Use:   "set VOLUME [flags]",
-		Short: "Change the access rules of a volume; hosts that no longer match are disconnected",
+		Short: "Change the access rules of a volume",
 		Args:  cobra.ExactArgs(1),
-		Long: "Each flag replaces all entries of its kind, and '' removes them. Other kinds stay unchanged. An entry that ends with ,ro\n" +
-			"may only read. A host must match every kind that is set and that its protocol can check. If a protocol can check none of\n" +
-			"them, it is closed for the volume. A secret or certificate also closes the protocol that cannot check it. Without any\n" +
-			"entries, only root, the daemon's user and libvirt's QEMU on the daemon's computer may attach the volume.\n\n" +
+		Long: "--host, --initiator and --tls add entries, and --user replaces all users. The value '' removes the present entries of its\n" +
+			"kind. An entry that ends with ,ro may only read. A change that would disconnect hosts names them, and needs --yes.\n\n" +
+			"A host must match every kind that is set and that its protocol can check. If a protocol can check none of them, it is\n" +
+			"closed for the volume. A secret or certificate also closes the protocol that cannot check it. Without any entries, only\n" +
+			"root and the daemon's user on the daemon's computer may attach the volume. A Unix socket of the daemon is always open.\n\n" +
 			"Secrets are read from files, or from the standard input if the file is -. A user who is given without a file keeps the\n" +
 			"secret.",
 		Example: "  weir volume access set web --initiator iqn.1993-08.org.debian:01:web --user web=web.secret\n" +
 			"  weir volume access set web --tls web.example.org --host 10.1.0.0/16\n" +
+			"  weir volume access set web --host '' --host 10.1.0.5\n" +
 			"  weir volume access set web --sharing on",
 		Annotations: cli.Properties{Target: cli.TheServer}.Annotations(),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
@@ -61,6 +64,10 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			}
 
 			a.Protocols, a.Warning = nil, ""
+			if !cli.HasYes(c) {
+				a.KeepSessions = new(true)
+			}
+
 			a, err = d.SetAccess(c.Context(), args[0], a)
 			warnOfBypass(c, r, args[0], a)
 			return a, err
@@ -68,6 +75,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	}
 
 	p := set.Flags()
+	p.Bool("yes", false, "disconnect the hosts that the new rules do not admit")
 	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, unix for the Unix sockets, or all; may be repeated")
 	p.StringArrayVar(&f.initiators, "initiator", nil, "iSCSI `NAME[,ro]` of an initiator; may be repeated")
 	p.StringArrayVar(&f.users, "user", nil, "CHAP user `NAME[,ro][=FILE]` with its secret in a file; may be repeated")
@@ -117,14 +125,16 @@ func warnOfBypass(c *cobra.Command, r *cli.Remote, volume string, a api.Access) 
 func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	given := func(name string) bool { return c.Flags().Changed(name) }
 	if given("host") {
-		a.Hosts = accessEntries(f.hosts)
-		a.Unconfirmed = false
+		if a.Unconfirmed { // the upgrade has set them, and they are to be narrowed
+			a.Hosts, a.Unconfirmed = nil, false
+		}
+		a.Hosts = withEntries(a.Hosts, f.hosts)
 	}
 	if given("initiator") {
-		a.Initiators = accessEntries(f.initiators)
+		a.Initiators = withEntries(a.Initiators, f.initiators)
 	}
 	if given("tls") {
-		a.TLS = accessEntries(f.tls)
+		a.TLS = withEntries(a.TLS, f.tls)
 	}
 	if given("read-only") {
 		a.ReadOnly = bool(f.readOnly)
@@ -205,10 +215,18 @@ func (f *accessFlags) secret(file string) (string, error) {
 	return textfile.Password(b)
 }
 
-func accessEntries(list []string) []api.AccessEntry {
+// withEntries returns the entries after the values of a flag were added. A value replaces the entry
+// of its name, and an empty one removes all present entries.
+func withEntries(present []api.AccessEntry, values []string) []api.AccessEntry {
 	out := []api.AccessEntry{}
-	for _, s := range nonEmpty(list) {
-		out = append(out, accessEntry(s))
+	if !slices.Contains(values, "") {
+		out = append(out, present...)
+	}
+
+	for _, value := range nonEmpty(values) {
+		added := accessEntry(value)
+		out = slices.DeleteFunc(out, func(e api.AccessEntry) bool { return strings.EqualFold(e.Name, added.Name) })
+		out = append(out, added)
 	}
 	return out
 }

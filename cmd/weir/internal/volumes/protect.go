@@ -67,7 +67,7 @@ func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate)
 		return err
 	}
 
-	in.Access = &api.VolumeAccess{CHAP: !f.nbd, Hosts: accessEntries(f.hosts)}
+	in.Access = &api.VolumeAccess{CHAP: !f.nbd, Hosts: withEntries(nil, f.hosts)}
 
 	return r.Do(func(d *client.Client) error {
 		if err := f.checkServed(c.Context(), d); err != nil {
