@@ -172,7 +172,7 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "", "--host", "127.7.7.7")
 
 	testenv.Eventually(t, "the node cuts the host off", func() error {
-		if attached.Flush() == nil {
+		if attached.ReadAt(make([]byte, 4096), 0) == nil {
 			return errors.New("it is attached")
 		}
 		return nil

@@ -102,9 +102,17 @@ func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostLis
 		}
 	}
 
-	// With this gateway's own content, the list does not say which of its stale hosts are current.
-	if !from.Complete || from.History == Own {
-		a.refuseUnknownLocked(name, from.Name, list.firstOpen())
+	// With this gateway's own content, the only safe names are those that the predecessor has never
+	// served, because it had closed them against this gateway's hosts.
+	switch {
+	case from.History == Own:
+		neverServed := slices.DeleteFunc(slices.Clone(list.Stale), func(s staleHost) bool {
+			gateway, _, _ := s.unknown()
+			return gateway != self
+		})
+		a.refuseUnknownLocked(name, from.Name, firstOpen(append(neverServed, a.names[name].Stale...)))
+	case !from.Complete:
+		a.refuseUnknownLocked(name, from.Name, firstOpen(list.Stale))
 	}
 }
 
@@ -123,14 +131,14 @@ func (s staleHost) unknown() (gateway string, first int, isUnknown bool) {
 	return gateway, first, s.Protocol == unknownHosts
 }
 
-// firstOpen returns the first generation under which an unknown host is admitted.
-func (rec nameRecord) firstOpen() (generation int) {
+// firstOpen returns the first generation under which the entries admit an unknown host.
+func firstOpen(stale []staleHost) (generation int) {
 	covers := func(s staleHost) bool {
 		_, first, isUnknown := s.unknown()
 		return isUnknown && first <= generation && generation <= s.Generation
 	}
-	for i := slices.IndexFunc(rec.Stale, covers); i >= 0; i = slices.IndexFunc(rec.Stale, covers) {
-		generation = rec.Stale[i].Generation + 1
+	for i := slices.IndexFunc(stale, covers); i >= 0; i = slices.IndexFunc(stale, covers) {
+		generation = stale[i].Generation + 1
 	}
 	return generation
 }
