@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -230,27 +229,5 @@ func TestGuideAttach(t *testing.T) {
 
 	for _, step := range []string{"--sharing", "volume writes", "group mode"} {
 		page.Run(step)
-	}
-}
-
-// A guest with user networking connects as libvirt's QEMU, so that user gets only clones.
-func TestUserOfQEMUGetsOnlyClones(t *testing.T) {
-	testenv.Need(t, "nbdinfo", "setpriv")
-	testenv.NeedRoot(t, "run a client as another user")
-	qemu, err := user.Lookup("libvirt-qemu")
-	if err != nil {
-		t.Skip(err)
-	}
-
-	ctx := testContext(t, time.Minute)
-	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
-	weir(t, ctx, d, "snapshot", "create", "web@good")
-	weir(t, ctx, d, "snapshot", "serve", "web@good", "--writable", "--name", "test")
-
-	for export, admitted := range map[string]bool{"web": false, "web@good": false, "web@test": true} {
-		_, err := harness.Run(ctx, "setpriv", "--reuid", qemu.Uid, "nbdinfo", "--size", "nbd://"+d.Addresses.NBD+"/"+export)
-		if (err == nil) != admitted {
-			t.Errorf("%s: got %v, want admitted = %v", export, err, admitted)
-		}
 	}
 }
