@@ -79,9 +79,12 @@ func (s *stacks) roundEnds() roundEnds {
 	return s.rounds
 }
 
+// HasRounds reports whether SetRounds has been called since the group was opened.
+func (g *Group) HasRounds() bool { return g.stacks.roundEnds().on }
+
 // NeedsRounds reports whether the group has replicated in rounds before, and SetRounds has not been
 // called since it was opened. Next could then hand out part of a round.
-func (g *Group) NeedsRounds() bool { return g.ledger.inRounds() && !g.stacks.roundEnds().on }
+func (g *Group) NeedsRounds() bool { return g.ledger.inRounds() && !g.HasRounds() }
 
 func (lg *ledger) inRounds() bool {
 	lg.Lock()

@@ -146,7 +146,7 @@ func TestBorrowFromOlderPoint(t *testing.T) {
 	g.shows(c, content)
 	g.write(noise(2, lentBytes), 0)
 	g.shows(c, noise(2, lentBytes))
-	g.Restart(false) // one that does not remember that it asked in vain
+	g.Restart(false) // the encoder forgets the content too
 
 	if n := g.write(content, 0); n > lentBytes/2 { // as above
 		t.Errorf("%d bytes for content of an older point", n)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -21,11 +22,10 @@ import (
 // stores.
 const (
 	dedupMinBytes    = 1 << 20  // an epoch with fewer written bytes makes no queries
-	dedupAlwaysBytes = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
+	dedupAlwaysBytes = 64 << 20 // an epoch with this many bytes always does, because its queries overlap its uploads
 	queryBlocks      = 8192     // written blocks covered by one query
 	queryRadius      = 256      // blocks on each side of a hit that the follow-up query includes
 	sampleDivisor    = 8        // the first query samples one block in this many
-	missesMax        = 5        // after this many epochs without hits, only one in 2^missesMax makes queries
 	probeStep        = 1 << 20  // a probe reads probeBytes out of every probeStep bytes
 	probeBytes       = 128 << 10
 
@@ -36,15 +36,13 @@ const (
 type dedupPolicy struct {
 	lender Deduplicator
 	off    bool // the session's provider does not offer deduplication
-	misses int  // consecutive epochs without a hit
-	skip   int  // epochs to skip before the next query
 	seeds  seedState
 
 	expected atomic.Pointer[expectedPoint] // see Shipper.ExpectPoint
 }
 
-// seedState says whether the cluster had seeds at the latest reply. With seeds, queries that miss
-// or fail say nothing about the next ones.
+// seedState says whether the cluster had seeds at the latest reply. With seeds, a query that fails
+// says nothing about the next ones.
 type seedState int
 
 const (
@@ -53,48 +51,41 @@ const (
 	seedsPresent
 )
 
-// shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
-func (b *dedupPolicy) shouldQuery(n int64, expected bool) bool {
-	if b.lender == nil || b.off {
-		return false
-	}
-	if expected || n < dedupMinBytes {
-		return expected
-	}
-	if b.skip > 0 && n < dedupAlwaysBytes {
-		b.skip--
-		return false
-	}
-	return true
-}
-
-// record updates the backoff from the results of one epoch's queries.
+// record keeps what one epoch's queries have shown about the provider.
 func (b *dedupPolicy) record(l *epochDedup) {
-	if l == nil {
-		return
-	}
-
-	b.seeds = l.seeds
-
-	switch {
-	case l.off:
-		b.off = true
-	case l.found > 0, l.seeds == seedsPresent:
-		b.misses, b.skip = 0, 0
-	case l.queried > 0:
-		b.misses = min(b.misses+1, missesMax)
-		b.skip = 1<<b.misses - 1
+	if l != nil {
+		b.seeds = l.seeds
+		b.off = b.off || l.off
 	}
 }
 
-// startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch
-// makes no queries.
-func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
+// worthQuerying reports whether the n bytes that are packaged for e may be at the provider. The
+// upload waits for the first query, so the short writes of a database, whose blocks exist nowhere
+// else, make none. Earlier misses do not count, because shared content may follow any new data.
+func (s *Shipper) worthQuerying(e *intercept.Epoch, n int64) bool {
+	switch {
+	case n < dedupMinBytes:
+		return false
+	case n >= dedupAlwaysBytes, s.opt.Group.HasRounds(): // a round's writes do not show how the machine wrote
+		return true
+	}
+
+	writes := s.pacer.demandOf(s.opt.Group, e)
+	writes.bytes = n // a resync packages more than the epoch's writes
+	return !writes.shortWrites()
+}
+
+// startDedup returns the deduplication state for packaging n bytes of the epoch e, or nil if the
+// epoch makes no queries.
+func (s *Shipper) startDedup(term uint64, e *intercept.Epoch, n int64, probe bool) *epochDedup {
 	var expected uint64
 	if p := s.dedup.expected.Load(); p != nil && s.opt.Group.Ledger().Committed.End < p.until {
 		expected = p.number
 	}
-	if !s.dedup.shouldQuery(n, expected != 0) {
+	if s.dedup.lender == nil || s.dedup.off {
+		return nil
+	}
+	if expected == 0 && !s.worthQuerying(e, n) {
 		return nil
 	}
 
@@ -119,12 +110,11 @@ type epochDedup struct {
 	probe    bool   // the link is fast, so a range is hashed in full only if a probe of it has a hit
 	expected uint64 // the number of a point that probably has the written blocks, or 0
 
-	mu             sync.Mutex // guards the fields below while the epoch is encoded
-	loan           DedupChallenge
-	off            bool // the provider does not offer deduplication
-	failed         bool
-	seeds          seedState
-	queried, found int // blocks
+	mu     sync.Mutex // guards the fields below while the epoch is encoded
+	loan   DedupChallenge
+	off    bool // the provider does not offer deduplication
+	failed bool
+	seeds  seedState
 }
 
 // terms returns the DedupChallenge, and whether further queries are allowed.
@@ -312,7 +302,6 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	b.queried += len(wanted)
 	if err != nil || loan.Challenge == nil {
 		b.off = b.off || err == nil
 		b.failed = b.off || b.seeds != seedsPresent
@@ -331,6 +320,5 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 		}
 	}
 
-	b.found += len(hits)
 	return hits
 }

@@ -73,11 +73,13 @@ type demand struct {
 	accumulated   bool      // it is large only because many small epochs had to wait
 }
 
-// scattered reports whether the writes resemble those of a database.
-func (d demand) scattered() bool {
-	shortWrites := d.writes >= scatteredWrites && d.bytes < d.writes*scatteredBytes
+// scattered reports whether the writes resemble those of a busy database.
+func (d demand) scattered() bool { return d.writes >= scatteredWrites && d.shortWrites() }
+
+// shortWrites reports whether the writes are short on average, and do not mostly copy new content.
+func (d demand) shortWrites() bool {
 	newContent := d.bulk > d.bytes/2 && d.bulkExpected*journalGain > d.bulk
-	return shortWrites && !newContent && !d.firstSync
+	return d.bytes < d.writes*scatteredBytes && !newContent && !d.firstSync
 }
 
 // fastSince reports whether the hosts wrote the epoch at fastRate or more, counted from start. It is

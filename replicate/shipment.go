@@ -166,7 +166,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	s.share.setImportant(s.important(volumes))
 	p.encoder.SetEffort(h.effort.Effort)
 	p.encoder.WriteUpTo(s.format)
-	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.Bulk)
+	p.dedup = s.startDedup(term, h.epoch, dataBytes(volumes), h.effort.Bulk)
 
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{
