@@ -148,7 +148,8 @@ func (o *outbox) describe(epoch, before *Epoch) (*Epoch, error) {
 
 	epoch.taken = o.now()
 	o.labelRound(epoch)
-	if err := o.firstSyncs.choosePieces(epoch, before); err != nil {
+	hasTurn := o.firstSyncs.any() && o.turn.allowsPiece()
+	if err := o.firstSyncs.choosePieces(epoch, before, hasTurn); err != nil {
 		o.returnEpoch(epoch)
 		return nil, err
 	}
@@ -177,6 +178,13 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 			return nil, deviceError(err)
 		}
 
+		if changed := o.stacks.next(); o.waitsForTurn(o.ledger.committedEnd()) {
+			if err := o.awaitChange(ctx, changed); err != nil {
+				return nil, err
+			}
+			continue
+		}
+
 		e, changed, err := o.gather()
 		if e != nil || err != nil {
 			return e, err
@@ -188,20 +196,28 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 		}
 
 		// A first sync has data to send even if no host writes, and needs an epoch to carry it.
-		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) {
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) && o.turn.allowsPiece() {
 			if err := o.sealer.sealEmpty(ctx); err != nil {
 				return nil, err
 			}
 			continue
 		}
 
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-o.done:
-			return nil, errors.New("group is being closed")
-		case <-changed:
+		if err := o.awaitChange(ctx, changed); err != nil {
+			return nil, err
 		}
+	}
+}
+
+// awaitChange waits until changed is closed. It fails if ctx ends or the group is closed first.
+func (o *outbox) awaitChange(ctx context.Context, changed <-chan struct{}) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-o.done:
+		return errors.New("group is being closed")
+	case <-changed:
+		return nil
 	}
 }
 

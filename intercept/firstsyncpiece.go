@@ -16,10 +16,14 @@ import (
 
 // choosePieces selects the first-sync data that e carries: file system metadata first, then the
 // rest in address order. If before is not nil, the selection continues after that epoch's pieces.
-func (s *firstSyncs) choosePieces(e, before *Epoch) error {
+// Without the turn, the pieces are empty, and only hide the unsent ranges.
+func (s *firstSyncs) choosePieces(e, before *Epoch, hasTurn bool) error {
 	s.Lock()
 	left := min(max(s.budget, s.pieceMin), s.pieceMax)
 	s.Unlock()
+	if !hasTurn {
+		left = 0
+	}
 
 	for i := range e.after.volumes {
 		info := &e.after.volumes[i]

@@ -42,6 +42,7 @@ type outbox struct {
 	logger      *slog.Logger
 	now         func() time.Time
 	done        <-chan struct{}
+	turn        turnGate
 
 	handed struct {
 		sync.Mutex
@@ -229,9 +230,13 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 	if e.layer == nil || !o.sealer.currentSpan().committedBy(e.end) {
 		return nil, nil
 	}
+	if o.waitsForTurn(e.end) {
+		return nil, nil
+	}
 
+	// A first sync has data to send even if no host writes.
 	next := o.gatherAfter(e)
-	if next == nil && e.firstSyncContinues() { // the first sync has data to send even if no host writes
+	if next == nil && e.firstSyncContinues() && o.turn.allowsPiece() {
 		if err := o.sealer.sealEmpty(ctx); err != nil {
 			return nil, err
 		}

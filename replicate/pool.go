@@ -37,6 +37,7 @@ type Pool struct {
 	load    loadAverage  // of the packaging of all groups
 	running atomic.Int64 // number of running shippers
 	full    fullNodeGuard
+	turns   turnQueue
 
 	converting chan struct{} // holds a value while a group has a piece of its conversion
 

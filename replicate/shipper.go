@@ -51,6 +51,14 @@ type Options struct {
 	// it is nil, the limit never is.
 	Limited func() bool
 
+	// Throttled reports whether the group's own bandwidth limit has recently delayed its data. If it
+	// is nil, the limit never has.
+	Throttled func() bool
+
+	// FirstRoundLeft estimates the bytes of a machine's first round that have not reached the
+	// provider, including those that are not read yet. If it is nil, only the write log counts.
+	FirstRoundLeft func() int64
+
 	// Content reads the provider's points. It is needed for Overwrite, and when the gateway's copy
 	// is damaged.
 	Content Content
@@ -93,6 +101,7 @@ type Shipper struct {
 	settings  *liveSettings
 	stages    *stages.Meter
 	dedup     dedupPolicy
+	turn      *turnTaker
 	pacer     *pacer
 	resync    resyncPolicy
 	indexer   *indexer
@@ -148,6 +157,7 @@ func NewShipper(opt Options) *Shipper {
 
 	shipper := &Shipper{
 		opt:       opt,
+		turn:      newTurnTaker(opt),
 		pacer:     newPacer(time.Now, Workers(), &opt.Pool.load),
 		important: important,
 		settings:  &liveSettings{},
@@ -287,7 +297,10 @@ func (s *Shipper) Run(ctx context.Context) error {
 	s.opt.Pool.running.Add(1)
 	defer s.opt.Pool.running.Add(-1)
 	defer runUntilEnded(ctx, s.indexer.run)()
+	defer runUntilEnded(ctx, s.holdTurns)()
 	defer s.drop()
+	s.opt.Group.SetAskTurn(s.turn.ask)
+	defer s.opt.Group.SetAskTurn(nil)
 
 	delay := reconnectDelayMin
 	for {
@@ -477,6 +490,7 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		s.turn.noteReached()
 	}
 }
 
@@ -525,5 +539,6 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, head); err != nil {
 			return nil, fmt.Errorf("checking the session: %w", err)
 		}
+		s.turn.noteReached()
 	}
 }

@@ -57,11 +57,16 @@ func groupLabel(g api.Group) stateLabel {
 		return stateLabel{"bad", "At its quota: the provider accepts no new points"}
 	case g.Error != "":
 		return stateLabel{"warn", "Replication is interrupted; retrying"}
-	case g.Rates.Overflow && !g.Recovery.AtRisk():
+	case g.Rates.Overflow && !g.Recovery.AtRisk() && !inFirstCopy(g):
 		return stateLabel{"warn", "Resyncing: the write log filled up"}
 	}
 
 	return protectionLabel(g)
+}
+
+// inFirstCopy reports whether g is a machine in its first copy, which overflows the log as a rule.
+func inFirstCopy(g api.Group) bool {
+	return g.Protection != nil && g.Protection.State == api.ProtectionFirstCopy
 }
 
 // protectionLabel returns the state of a group that is being replicated.

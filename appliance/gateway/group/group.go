@@ -265,6 +265,9 @@ func (g *Group) startShipper() error {
 		Carried:      g.Home.Traffic.Delivered,
 		Waiting:      g.Home.Traffic.Waiting,
 		Logger:       g.Proc.Log.With("component", "replicate", "group", g.Name),
+
+		Throttled:      g.throttledByOwnLimit,
+		FirstRoundLeft: g.firstRoundLeft,
 	})
 
 	g.Home.Traffic.SetImportance(g.Shipper.Important)

@@ -24,11 +24,15 @@ func (g *Group) sendPosition() uint64 {
 
 // WithRoundLimit returns the context for a wait for a machine's round, which ends after
 // roundStallMax without progress. The protector reports its reads. Sending counts too, because a
-// large round waits for the link.
+// large round waits for the link. Until stop is called, a first copy does not wait for its turn.
 func (g *Group) WithRoundLimit(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, timer := stall.WithLimit(ctx, roundStallMax)
 	timer.Watch(g.sendPosition)
-	return ctx, timer.Stop
+	endSkip := g.skipTurn()
+	return ctx, func() {
+		timer.Stop()
+		endSkip()
+	}
 }
 
 // laggingPosition returns a number that changes while the disks that lack a point are being

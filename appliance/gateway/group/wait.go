@@ -26,7 +26,14 @@ const (
 )
 
 // AwaitCommit waits for a committed point that contains all writes up to end, and returns it.
+// Meanwhile a machine's first copy does not wait for its turn.
 func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
+	defer g.skipTurn()()
+	return g.awaitCommitInTurn(ctx, end, report)
+}
+
+// awaitCommitInTurn is like AwaitCommit, but leaves the order of the first copies as it is.
+func (g *Group) awaitCommitInTurn(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	if g.Shipper == nil {
 		return ident.Point{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
@@ -291,7 +298,7 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 	defer tick.Stop()
 
 	for {
-		p, err := g.AwaitCommit(ctx, end, report)
+		p, err := g.awaitCommitInTurn(ctx, end, report)
 		if err != nil {
 			return p, err
 		}

@@ -42,6 +42,19 @@ type copyCount struct {
 	read        float64 // the fraction of the disks from which received comes
 }
 
+// FirstCopy implements group.Protector.
+func (m *machine) FirstCopy() api.FirstSync {
+	if known := m.describeFirstCopy(new(m.describeSource())); known != nil {
+		return *known
+	}
+
+	var size int64
+	for _, v := range m.path.Volumes() {
+		size += v.Size()
+	}
+	return api.FirstSync{TotalBytes: size, LeftBytes: size}
+}
+
 // describeFirstCopy returns how much of the first copy has reached the provider, or nil if its size
 // is not known yet. The gateway may read the machine much faster than the link carries the data. p
 // has the machine's rounds.
@@ -63,7 +76,8 @@ func (m *machine) describeFirstCopy(p *api.Protection) *api.FirstSync {
 
 	end, committed := m.path.LastSeq(), m.path.Ledger().Committed.End
 	outdated := (end != count.end || read != count.read) && time.Since(count.at) >= recountAfter
-	if outdated || committed != count.committed {
+	justRead := read == 1 && count.read != 1
+	if outdated || justRead || committed != count.committed {
 		count.at = time.Now()
 		count.end = end
 		count.committed = committed

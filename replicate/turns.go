@@ -1,0 +1,185 @@
+package replicate
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/intercept"
+)
+
+// The provider finds a duplicate only among the blocks that it has ingested, so first copies that
+// run together would each send the content that they share. They take turns instead, the smallest
+// first. The write path asks for the turn whenever it would hand out a part of a first copy
+// (intercept.AskTurn), and hands out everything else without asking. An epoch that has begun is
+// never held up. turnwatch.go decides when a turn ends.
+
+// A copy overtakes the holder of the turn if it is smaller by more than one part in turnMargin,
+// because the sizes of machines are estimates.
+const turnMargin = 8
+
+// turnQueue gives one first copy of a gateway the turn. The zero value is ready to use. It is safe
+// for concurrent use.
+type turnQueue struct {
+	mu      sync.Mutex
+	holder  *turnTaker   // nil only if no copy is waiting
+	waiting []*turnTaker // in the order of arrival; includes a holder that yields and has more to send
+}
+
+// turnTaker is one group's place in a turnQueue. It is safe for concurrent use.
+type turnTaker struct {
+	queue     *turnQueue
+	group     *intercept.Group
+	roundLeft func() int64 // see Options.FirstRoundLeft
+	throttled func() bool  // see Options.Throttled
+	times     turnTimes
+	granted   chan struct{} // signalled when a turn begins
+	skips     atomic.Int64  // callers of SkipTurn that have not ended
+
+	// Guarded by queue.mu:
+	left      int64     // bytes that the copy had to send when it last asked
+	yielding  bool      // it holds the turn, but begins no further epoch
+	restUntil time.Time // it has given up a turn, and lets all others go first until then
+	alongside bool      // it leaves most of the link to others, and so rests without waiting
+	remainder int64     // bytes that it may still send, having passed the turn on just before its end
+	reached   time.Time // when the provider last answered the group
+}
+
+func newTurnTaker(opt Options) *turnTaker {
+	t := &turnTaker{
+		queue:     &opt.Pool.turns,
+		group:     opt.Group,
+		roundLeft: opt.FirstRoundLeft,
+		throttled: opt.Throttled,
+		times:     defaultTurnTimes,
+		granted:   make(chan struct{}, 1),
+	}
+
+	if t.roundLeft == nil {
+		t.roundLeft = func() int64 { return t.group.Pending().Bytes }
+	}
+	if t.throttled == nil {
+		t.throttled = func() bool { return false }
+	}
+	return t
+}
+
+// SkipTurn lets a machine's first round be sent without a turn until end is called. It is for an
+// operation that waits for a commit, which cannot precede that round. It is safe for concurrent use.
+func (s *Shipper) SkipTurn() (end func()) {
+	s.turn.skips.Add(1)
+	if uncommitted, _ := s.opt.Group.FirstRoundState(); uncommitted {
+		s.opt.Group.TurnChanged()
+	}
+	return sync.OnceFunc(func() { s.turn.skips.Add(-1) })
+}
+
+// bytesLeft estimates the bytes of the group's first copies that have not reached the provider.
+func (t *turnTaker) bytesLeft() (n int64) {
+	for _, v := range t.group.Volumes() {
+		progress, _ := v.FirstSyncProgress()
+		n += progress.Left
+	}
+	if uncommitted, _ := t.group.FirstRoundState(); uncommitted {
+		n += t.roundLeft()
+	}
+	return n
+}
+
+// ask implements intercept.AskTurn.
+func (t *turnTaker) ask(round bool) bool {
+	left, throttled, now := t.bytesLeft(), t.throttled(), time.Now()
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	t.left = left
+	skips := round && t.skips.Load() > 0
+	finishes := 0 < left && left <= t.remainder
+	needsLittle := t.alongside && (throttled || now.Before(t.restUntil))
+	if skips || finishes || needsLittle {
+		q.removeLocked(t)
+		return true
+	}
+
+	if q.holder == nil {
+		q.grantLocked(t)
+	}
+	if q.holder == t {
+		t.yielding = t.yielding || q.hasWaiterBelowLocked(left-left/turnMargin, now)
+		if !t.yielding {
+			return true
+		}
+	}
+
+	if !slices.Contains(q.waiting, t) {
+		q.waiting = append(q.waiting, t)
+	}
+	return false
+}
+
+// noteReached records that the provider has answered the group.
+func (t *turnTaker) noteReached() {
+	t.queue.mu.Lock()
+	defer t.queue.mu.Unlock()
+	t.reached = time.Now()
+}
+
+// leave removes the group from the queue, and passes its turn on.
+func (t *turnTaker) leave() {
+	t.queue.mu.Lock()
+	defer t.queue.mu.Unlock()
+	t.queue.removeLocked(t)
+	if t.queue.holder == t {
+		t.queue.passLocked()
+	}
+}
+
+// restLeft returns how much longer the copy lets all others go first. queue.mu must be locked.
+func (t *turnTaker) restLeft(now time.Time) time.Duration { return max(t.restUntil.Sub(now), 0) }
+
+// hasWaiterBelowLocked reports whether a copy with fewer than n bytes left waits for the holder, and
+// is not resting.
+func (q *turnQueue) hasWaiterBelowLocked(n int64, now time.Time) bool {
+	return q.hasWaiterLocked(func(w *turnTaker) bool { return w.left < n && w.restLeft(now) == 0 })
+}
+
+// hasWaiterLocked reports whether a copy for which match returns true waits for the holder.
+func (q *turnQueue) hasWaiterLocked(match func(*turnTaker) bool) bool {
+	return slices.ContainsFunc(q.waiting, func(w *turnTaker) bool { return w != q.holder && match(w) })
+}
+
+func (q *turnQueue) removeLocked(t *turnTaker) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(w *turnTaker) bool { return w == t })
+}
+
+// passLocked ends the holder's turn. The next is the smallest copy that is not resting, or else the
+// one that has rested longest.
+func (q *turnQueue) passLocked() {
+	q.holder = nil
+	if len(q.waiting) == 0 {
+		return
+	}
+
+	now := time.Now()
+	next := slices.MinFunc(q.waiting, func(a, b *turnTaker) int {
+		return cmp.Or(cmp.Compare(a.restLeft(now), b.restLeft(now)), cmp.Compare(a.left, b.left))
+	})
+	q.grantLocked(next)
+	next.group.TurnChanged()
+}
+
+func (q *turnQueue) grantLocked(t *turnTaker) {
+	q.removeLocked(t)
+	q.holder = t
+	t.yielding = false
+	t.alongside = false
+	t.remainder = 0
+
+	select {
+	case t.granted <- struct{}{}:
+	default:
+	}
+}
