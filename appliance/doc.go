@@ -19,6 +19,7 @@
 //	1  internal/daemon/wallclock   the time of day, which tests can move
 //	1  migration/migrate           the steps and the record of a migration
 //	1  monitor/alerts              evaluates the alert rules, and delivers the alerts
+//	1  monitor/firstcopies         adds up the progress of a gateway's first copies
 //	1  monitor/lag                 explains why replication is behind
 //	1  monitor/nodehealth          describes the problems of provider nodes
 //	1  monitor/support             writes the support bundle

@@ -414,6 +414,7 @@ type FirstSync struct {
 	Left  int64   // bytes still to send
 	Rate  float64 // recent rate in bytes per second; 0 until it is measured
 
+	ZeroShare   float64 // estimated share of empty space in Left
 	SecondsLeft float64 // estimate in which empty space counts only with the time to read it; 0 while it is unknown
 }
 
@@ -434,6 +435,7 @@ func (v *Volume) FirstSync() (FirstSync, bool) {
 		Total:       f.current.unsent.Total(),
 		Left:        left,
 		Rate:        f.rate,
+		ZeroShare:   f.estimate.zeroShare,
 		SecondsLeft: f.estimate.secondsLeft(left),
 	}, true
 }

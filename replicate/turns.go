@@ -76,6 +76,16 @@ func (s *Shipper) SkipTurn() (end func()) {
 	return sync.OnceFunc(func() { s.turn.skips.Add(-1) })
 }
 
+// Turn reports whether the group's first copy has the turn, and whether it waits for one. It is safe
+// for concurrent use.
+func (s *Shipper) Turn() (holds, waits bool) {
+	q := s.turn.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	holds = q.holder == s.turn
+	return holds, !holds && slices.Contains(q.waiting, s.turn)
+}
+
 // bytesLeft estimates the bytes of the group's first copies that have not reached the provider.
 func (t *turnTaker) bytesLeft() (n int64) {
 	for _, v := range t.group.Volumes() {

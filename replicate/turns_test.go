@@ -182,11 +182,9 @@ func (g *siteGroup) startBlocked() *siteGroup {
 // startWaiting starts a group, and returns when it waits for its turn.
 func (g *siteGroup) startWaiting() *siteGroup {
 	g.start()
-	q := &g.site.pool.turns
 	testenv.Until(g.site.t, g.name+" waits for its turn", func() bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		return slices.Contains(q.waiting, g.rig.ship.turn)
+		_, waits := g.rig.ship.Turn()
+		return waits
 	})
 	return g
 }

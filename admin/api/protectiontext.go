@@ -25,7 +25,11 @@ func (p Protection) StateText() string {
 		return "behind"
 	case p.FirstCopy != nil:
 		f := p.FirstCopy
-		return fmt.Sprintf("%s, %d %%", text, 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1)) + leftText(f.SecondsLeft)
+		text = fmt.Sprintf("%s, %d %%", text, 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1))
+		if f.Waits() {
+			return text + ", waiting for its turn"
+		}
+		return text + leftText(f.SecondsLeft)
 	case r != nil && r.Total > 0 && (p.State == ProtectionFirstCopy || p.State == ProtectionComparing):
 		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1))) + leftText(r.Left)
 	}

@@ -69,6 +69,8 @@ type Status struct {
 
 	OldestRelease string `json:"oldest_release,omitempty" doc:"the oldest release that can open the data directory"`
 
+	FirstCopies *FirstCopies `json:"first_copies,omitempty" doc:"at a gateway, while a first copy or a first sync is running"`
+
 	Conversion *Conversion `json:"conversion,omitempty" doc:"present while volumes of an earlier release lack keyed block hashes"`
 
 	Appliance bool `json:"appliance,omitempty" doc:"the daemon runs on the appliance image, and offers the calls below /system"`

@@ -10,6 +10,7 @@ type Progress struct {
 
 	Waiting string `json:"waiting,omitempty" doc:"what the step is waiting for, if it has been held up for some time"`
 	Note    string `json:"note,omitempty" doc:"what the step costs, to be shown once"`
+	Outlook string `json:"outlook,omitempty" doc:"the time left and what happens next, to be shown beside the figures"`
 }
 
 // WaitResult is the result of waiting for a volume's replication.

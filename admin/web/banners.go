@@ -20,6 +20,8 @@ type banners struct {
 	NoServer  bool       // no gateway could serve the volumes after a failover
 	Notices   []banner
 	Cutovers  []moveBanner // follow the notices, because they report no fault
+
+	FirstCopies *api.FirstCopies
 }
 
 // banner is a notice on a page. ID distinguishes its elements from those of other banners.
@@ -48,9 +50,16 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 	return out
 }
 
-// systemBanners returns the situation, and one banner for each other problem. With neither, it says
-// whether the groups are ready for a failover.
+// systemBanners returns the stateBanners, and the progress of the first copies.
 func systemBanners(st api.Status) banners {
+	out := stateBanners(st)
+	out.FirstCopies = st.FirstCopies
+	return out
+}
+
+// stateBanners returns the situation, and one banner for each other problem. With neither, it says
+// whether the groups are ready for a failover.
+func stateBanners(st api.Status) banners {
 	h := st.Health
 	if s := situationOf(st); s != nil && h.State != api.HealthStarting && h.State != api.HealthStopping {
 		return s.banners(st)

@@ -65,6 +65,14 @@ func TestFirstSyncShowsItsProgress(t *testing.T) {
 	}
 }
 
+func TestOverviewShowsAllFirstCopies(t *testing.T) {
+	st := manyGroups(1)
+	st.Volumes[0].FirstSync = &api.FirstSync{TotalBytes: 4096, LeftBytes: 4096, Turn: api.TurnAwaited}
+	st.FirstCopies = &api.FirstCopies{Count: 3, Complete: 1, TotalBytes: 8192, LeftBytes: 6144, BytesPerSecond: 1024, SecondsLeft: 6, Turn: "db"}
+	expectPage(t, newSite(t, &fake{status: st}), "/", "2.0 KiB of 8.0 KiB sent at 1.0 KiB/s, about 6", "db has its turn; 1 of 3 complete",
+		`max="8192" value="2048"`, "waiting for its turn")
+}
+
 func TestApplianceWarnsOfAMigrationToAFile(t *testing.T) {
 	for kind, want := range map[string]string{"raw": "is a file", "block": "!is a file"} {
 		st := manyGroups(1)

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/monitor/alerts"
+	"github.com/weirstor/weir/appliance/monitor/firstcopies"
 	"github.com/weirstor/weir/appliance/monitor/judge"
 	"github.com/weirstor/weir/appliance/monitor/nodehealth"
 	"github.com/weirstor/weir/appliance/space"
@@ -40,6 +41,7 @@ type Overview struct {
 	version string
 	checks  []func() api.Health
 	space   space.Watch
+	copies  firstcopies.Meter
 
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
@@ -306,6 +308,7 @@ func (s *Overview) gatherStatus() api.Status {
 		markLostRules(st.Groups, s.volumesWithoutRules())
 		adviseFailbacks(st.Groups, st.Failbacks)
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
+		st.FirstCopies = s.copies.Observe(time.Now(), &st)
 	} else {
 		s.judgeAtNode(&st, seen, disks)
 		st.Volumes = describe.Volumes(seen)

@@ -41,9 +41,9 @@ type Protector interface {
 	CheckStopped(ctx context.Context) error
 	// InFirstCopy reports whether the provider has no sealed round yet.
 	InFirstCopy() bool
-	// FirstCopy returns the progress of the first copy, which must not be complete. While the amount
-	// of data is unknown, it assumes that the disks are full.
-	FirstCopy() api.FirstSync
+	// FirstCopyLeft estimates the bytes of the first copy that have not reached the provider. It errs
+	// towards too many, so that a large copy does not overtake the others.
+	FirstCopyLeft() int64
 	// PointAge returns the age of the newest committed round, or 0 if there is none or the copy was
 	// promoted.
 	PointAge(now time.Time) time.Duration

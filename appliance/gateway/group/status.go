@@ -226,7 +226,8 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	}
 
 	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.RetryReason()
-	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
+	f.FirstCopy, f.AwaitsTurn = s.group.hasFirstCopy(), s.group.Turn() == api.TurnAwaited
+	if f.Waiting > 0 || !p.Oldest().IsZero() || f.FirstCopy { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
 		f.Line = s.group.Cluster.Line.Figures()
 		if s.group.Home.Traffic.Throttled() {

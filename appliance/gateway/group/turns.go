@@ -1,5 +1,35 @@
 package group
 
+import (
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept"
+)
+
+// Turn returns the place of the group's first copy among those of the gateway.
+func (g *Group) Turn() api.Turn {
+	if g.Shipper == nil {
+		return ""
+	}
+
+	switch holds, waits := g.Shipper.Turn(); {
+	case holds:
+		return api.TurnHeld
+	case waits:
+		return api.TurnAwaited
+	}
+	return ""
+}
+
+// hasFirstCopy reports whether a machine's first copy or a volume's first sync is not complete.
+func (g *Group) hasFirstCopy() bool {
+	return g.inFirstCopy() || slices.ContainsFunc(g.Path.Volumes(), func(v *intercept.Volume) bool {
+		_, going := v.FirstSync()
+		return going
+	})
+}
+
 // throttledByOwnLimit implements replicate.Options.Throttled.
 func (g *Group) throttledByOwnLimit() bool {
 	traffic := &g.Home.Traffic
@@ -9,7 +39,7 @@ func (g *Group) throttledByOwnLimit() bool {
 // firstRoundLeft implements replicate.Options.FirstRoundLeft.
 func (g *Group) firstRoundLeft() int64 {
 	if p := g.Protector(); p != nil {
-		return p.FirstCopy().LeftBytes
+		return p.FirstCopyLeft()
 	}
 	return 0
 }

@@ -28,7 +28,7 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 	}
 
 	return func(v *intercept.Volume) api.Volume {
-		out := describeVolume(v)
+		out := g.describeVolume(v)
 		out.Group, out.GroupID = g.Name, g.Path.ID().String()
 		out.MovingTo, out.Configured = g.RegroupDestination(v.Name()), g.Shared.Configured(v.Name())
 
@@ -76,7 +76,7 @@ type inspected struct{ volume *intercept.Volume }
 func (v inspected) ReadAt(p []byte, off int64) error { return v.volume.Inspect(p, off) }
 
 // describeVolume returns what the write path knows of a volume.
-func describeVolume(v *intercept.Volume) api.Volume {
+func (g *Group) describeVolume(v *intercept.Volume) api.Volume {
 	st := v.Stats()
 	out := api.Volume{
 		Name:      v.Name(),
@@ -94,7 +94,7 @@ func describeVolume(v *intercept.Volume) api.Volume {
 		}
 	}
 
-	out.Image, out.FirstSync, out.Latency = v.Image(), describeFirstSync(v), describeLatency(v)
+	out.Image, out.FirstSync, out.Latency = v.Image(), g.describeFirstSync(v), describeLatency(v)
 	return out
 }
 

@@ -283,12 +283,18 @@ const DiskWait = time.Second
 const firstSyncPoll = 100 * time.Millisecond // between two checks of its progress
 
 // describeFirstSync returns the progress of a volume's first sync, or nil if it is complete.
-func describeFirstSync(v *intercept.Volume) *api.FirstSync {
+func (g *Group) describeFirstSync(v *intercept.Volume) *api.FirstSync {
 	f, going := v.FirstSyncProgress()
 	if !going {
 		return nil
 	}
-	return &api.FirstSync{TotalBytes: f.Total, LeftBytes: f.Left, BytesPerSecond: f.Rate, SecondsLeft: f.SecondsLeft}
+	return api.FirstSync{
+		TotalBytes:     f.Total,
+		LeftBytes:      f.Left,
+		EmptyBytes:     int64(f.ZeroShare * float64(f.Left)),
+		BytesPerSecond: f.Rate,
+		SecondsLeft:    f.SecondsLeft,
+	}.WithTurn(g.Turn())
 }
 
 // AwaitFirstSync waits for a committed point that contains the whole volume and all writes up to

@@ -61,16 +61,18 @@ func (f *Facts) bottleneck(t stages.Times) string {
 		return api.LagOff
 	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped || f.Damage != nil:
 		return api.LagOperator
-	case f.lags() && f.outOfSpace():
+	case f.hasBacklog() && f.outOfSpace():
 		return api.LagProviderDisk
-	case f.lags() && f.quorumLost():
+	case f.hasBacklog() && f.quorumLost():
 		return api.LagQuorum
-	case f.lags() && f.unreachable():
+	case f.hasBacklog() && f.unreachable(), f.onlyAwaitsTurn():
 		return api.LagLink
-	case !f.lags():
+	case !f.hasBacklog():
 		return api.LagSource
 	case f.Stages.Stage == stages.Sending && f.Stages.For > 2*slack && f.Stages.UnderWay.OnLink():
 		return api.LagLink // regardless of what delayed earlier epochs
+	case !f.lags() && 2*t[stages.Idle] > t.Sum():
+		return api.LagSource // a first copy that is slow to read
 	}
 
 	name, most := api.LagSource, time.Duration(0)

@@ -29,6 +29,9 @@ type Facts struct {
 	Dirtying float64 // bytes per second that hosts write
 	Draining float64 // host bytes per second that are committed
 
+	FirstCopy  bool // a first copy or a first sync is not complete, which Lag does not show
+	AwaitsTurn bool // it waits for another group's first copy
+
 	Stages  stages.Reading
 	Trouble rpc.RetryReason // why calls are being retried
 	Queued  int64           // bytes that are queued for the link
@@ -48,6 +51,12 @@ const slack = time.Second
 
 // lags reports whether the lag is longer than it takes to seal and transfer one epoch.
 func (f *Facts) lags() bool { return f.Lag > 2*f.Interval+slack }
+
+// hasBacklog reports whether the group has more to send than its newest epoch.
+func (f *Facts) hasBacklog() bool { return f.lags() || f.FirstCopy }
+
+// onlyAwaitsTurn reports whether nothing but the group's first copy is waiting, and that for its turn.
+func (f *Facts) onlyAwaitsTurn() bool { return f.AwaitsTurn && !f.lags() }
 
 // quorumLost reports whether too few nodes are reachable to form a quorum.
 func (f *Facts) quorumLost() bool {

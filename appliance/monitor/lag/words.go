@@ -51,6 +51,9 @@ func (f *Facts) describeBottleneck(bottleneck string, t stages.Times) (reason, a
 
 // describeCaughtUp returns the description for a group that is not behind.
 func (f *Facts) describeCaughtUp(t stages.Times) string {
+	if f.FirstCopy {
+		return fmt.Sprintf("its first copy is not complete: replication waited for the source %s of the time", percentOf(t, stages.Idle))
+	}
 	if f.Lag <= 0 {
 		return "it is not behind: everything that hosts wrote is committed"
 	}
@@ -91,6 +94,10 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 			"check the network and the provider node; sending resumes automatically"
 	}
 
+	if f.onlyAwaitsTurn() {
+		return "its first copy is waiting for its turn, because the gateway sends one first copy at a time",
+			api.Step("to see the progress of all first copies", "weir status")
+	}
 	if f.Limit != nil {
 		return f.limited()
 	}

@@ -3,6 +3,7 @@ package protectservice
 import (
 	"cmp"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -33,6 +34,9 @@ const recountAfter = time.Second
 
 // copyCount is the latest count of the data of a first copy.
 type copyCount struct {
+	allocated atomic.Int64 // api.RoundBegin.Allocated of the latest round
+	waited    atomic.Bool  // the copy has waited for its turn, so the time of its round says nothing
+
 	sync.Mutex
 	at             time.Time
 	end, committed ident.Seq // the last write and the last commit at that time
@@ -42,23 +46,45 @@ type copyCount struct {
 	read        float64 // the fraction of the disks from which received comes
 }
 
-// FirstCopy implements group.Protector.
-func (m *machine) FirstCopy() api.FirstSync {
-	if known := m.describeFirstCopy(new(m.describeSource())); known != nil {
-		return *known
+// FirstCopyLeft implements group.Protector. It ignores the allocated size, which leaves out backing
+// images.
+func (m *machine) FirstCopyLeft() int64 {
+	if counted := m.countFirstCopy(new(m.describeSource()), 0); counted != nil {
+		return counted.LeftBytes
 	}
-
-	var size int64
-	for _, v := range m.path.Volumes() {
-		size += v.Size()
-	}
-	return api.FirstSync{TotalBytes: size, LeftBytes: size}
+	return m.diskBytes()
 }
 
-// describeFirstCopy returns how much of the first copy has reached the provider, or nil if its size
-// is not known yet. The gateway may read the machine much faster than the link carries the data. p
-// has the machine's rounds.
+func (m *machine) diskBytes() (n int64) {
+	for _, v := range m.path.Volumes() {
+		n += v.Size()
+	}
+	return n
+}
+
+// describeFirstCopy returns how much of the first copy has reached the provider, or nil if the
+// machine's disks are not known yet. p has the machine's rounds.
 func (m *machine) describeFirstCopy(p *api.Protection) *api.FirstSync {
+	turn := m.sys.Turn()
+	if turn == api.TurnAwaited {
+		m.firstCopy.waited.Store(true)
+	}
+
+	allocated := m.firstCopy.allocated.Load()
+	expected := allocated + allocated/7 // the source deducts up to an eighth
+	if counted := m.countFirstCopy(p, expected); counted != nil {
+		return counted.WithTurn(turn)
+	}
+	if size := cmp.Or(expected, m.diskBytes()); size > 0 {
+		return api.FirstSync{TotalBytes: size, LeftBytes: size}.WithTurn(turn)
+	}
+	return nil
+}
+
+// countFirstCopy returns the progress of the first copy, or nil if no data has been counted yet. The
+// gateway may read the machine much faster than the link carries the data. expected is the size of
+// the data if the source knows it, and otherwise 0.
+func (m *machine) countFirstCopy(p *api.Protection, expected int64) *api.FirstSync {
 	received, read, readingLeft := int64(0), 1.0, 0.0
 	switch open := p.Round; {
 	case p.Last != nil:
@@ -91,10 +117,19 @@ func (m *machine) describeFirstCopy(p *api.Protection) *api.FirstSync {
 		return nil
 	}
 
-	// The rest of the disks is assumed to hold as much data as the part that was read.
+	// Unless the source knows better, the rest of the disks is assumed to hold as much data as the
+	// part that was read.
+	total := int64(float64(count.received) / count.read)
+	if count.read < 1 && count.received <= expected {
+		total = expected
+	}
+	if count.waited.Load() {
+		readingLeft = 0
+	}
+
 	crossed, rate := m.sys.Crossed()
 	out := &api.FirstSync{
-		TotalBytes:     int64(float64(count.received) / count.read),
+		TotalBytes:     total,
 		BytesPerSecond: cmp.Or(rate, m.path.Pending().Draining),
 		SecondsLeft:    readingLeft,
 	}

@@ -27,6 +27,9 @@ func TestFirstCopyCountsWhatHasCrossed(t *testing.T) {
 			r.report = api.ProtectorReport{Round: round.ID, Done: 1, Total: 2}
 			r.mu.Unlock()
 			expect(2*data, 2*data)
+			r.firstCopy.allocated.Store(7 * data)
+			expect(8*data, 8*data)
+			r.firstCopy.allocated.Store(data / 2) // a backing image has the rest
 			r.fake.crossed.Store(data / 4)
 			expect(2*data, 2*data-data/4)
 

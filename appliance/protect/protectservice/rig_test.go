@@ -60,6 +60,7 @@ func (s *fakeSystem) CheckFirstSync(...*intercept.Volume) error { return s.resul
 func (s *fakeSystem) HasDiverged() bool                         { return s.Promoted() }
 func (s *fakeSystem) Promoted() bool                            { return s.result("Promoted") != nil }
 func (s *fakeSystem) RemainingHead() *replicate.Head            { return nil }
+func (s *fakeSystem) Turn() api.Turn                            { return "" }
 func (s *fakeSystem) Crossed() (int64, float64)                 { return s.crossed.Load(), 100 }
 func (s *fakeSystem) HeadSealed() time.Time                     { return time.Time{} }
 func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, true }

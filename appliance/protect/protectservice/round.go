@@ -116,6 +116,7 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	defer groups.BeginChange()()
 
 	m.noteIntact()
+	m.firstCopy.allocated.Store(in.Allocated)
 	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkFirstCopyFits(in.Allocated)); err != nil {
 		return api.Round{}, nil, err
 	}

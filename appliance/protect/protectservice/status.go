@@ -65,6 +65,10 @@ func (m *machine) ExplainLag(l *api.Lag) {
 	}
 
 	p := m.describeSource()
+	if p.State == api.ProtectionFirstCopy { // it is sent while it is read
+		l.Behind = false
+		return
+	}
 	if m.waitsForProvider(m.stored.Load()) {
 		l.Behind = l.Behind && (p.Point == nil || p.Overdue)
 		return
@@ -102,6 +106,9 @@ func (m *machine) describe() api.Protection {
 	m.describeDisks(&out)
 	if out.State == api.ProtectionFirstCopy {
 		out.FirstCopy = m.describeFirstCopy(&out)
+	}
+	if out.FirstCopy != nil && out.FirstCopy.Waits() {
+		out.Reason = "the first copy is waiting for its turn to be sent"
 	}
 	return out
 }

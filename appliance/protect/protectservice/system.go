@@ -77,6 +77,7 @@ type provider interface {
 	HeadSealed() time.Time
 	RemainingHead() *replicate.Head
 	Crossed() (bytes int64, perSecond float64)
+	Turn() api.Turn
 	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
 	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network

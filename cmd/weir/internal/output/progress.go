@@ -86,7 +86,7 @@ func (b *Bar) Report(p api.Progress) {
 		b.mu.pb = pb.New64(p.Total).SetWriter(b.out).Set("prefix", p.What+" ").Set(pb.Bytes, p.Unit == "bytes").Start()
 	}
 
-	b.mu.pb.SetTotal(p.Total).SetCurrent(p.Done)
+	b.mu.pb.SetTotal(p.Total).SetCurrent(p.Done).Set("suffix", Escape(p.Outlook, ""))
 }
 
 func (b *Bar) finishLocked() {

@@ -53,6 +53,9 @@ func classesText(chunks []api.ChunkCount) string {
 // FirstSyncText describes the progress of a first sync, and the time left if it is known.
 func FirstSyncText(f *api.FirstSync) string {
 	text := fmt.Sprintf("%s of %s sent (%d %%)", output.Size(f.TotalBytes-f.LeftBytes), output.Size(f.TotalBytes), 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1))
+	if f.Waits() {
+		return text + ", waiting for its turn"
+	}
 	if f.SecondsLeft == 0 {
 		return text + ", time left not known yet"
 	}

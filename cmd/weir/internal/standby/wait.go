@@ -28,16 +28,16 @@ func WaitCommand() *cobra.Command {
 		if err != nil {
 			return api.WaitResult{}, err
 		}
-		b := output.NewBar(c.ErrOrStderr(), r.JSON)
-		defer b.Close()
-		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.Report)
+		report, end := waitProgress(c, d, r.JSON)
+		defer end()
+		return workflow.WaitForVolume(c.Context(), d, volume, limit, report)
 	}, showWaited)
 
 	many := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
 		volumes, unknown := volumesToWaitFor(c, d)
-		b := output.NewBar(c.ErrOrStderr(), r.JSON)
-		defer b.Close()
-		results, err := workflow.WaitForVolumes(c.Context(), d, volumes, limit, b.Report)
+		report, end := waitProgress(c, d, r.JSON)
+		defer end()
+		results, err := workflow.WaitForVolumes(c.Context(), d, volumes, limit, report)
 		return results, partial.Join(unknown, err)
 	}, func(p *output.Printer, list []api.WaitResult) {
 		for _, w := range list {
@@ -111,4 +111,18 @@ func showWaited(p *output.Printer, w api.WaitResult) {
 		where = "(the volume has no standby disk)"
 	}
 	p.Line("%s: point %d is committed %s, after %.1f s", w.Volume, w.Point.End, where, w.Seconds)
+}
+
+// waitProgress returns the function that shows the progress of a wait, until end is called.
+func waitProgress(c *cobra.Command, d *client.Client, quiet bool) (report func(api.Progress), end func()) {
+	bar := output.NewBar(c.ErrOrStderr(), quiet)
+	if !bar.Visible() {
+		return bar.Report, bar.Close
+	}
+
+	report, stop := workflow.FollowFirstCopies(c.Context(), d, bar.Report)
+	return report, func() {
+		stop()
+		bar.Close()
+	}
 }

@@ -122,6 +122,7 @@ func statusSections(s api.Status, width int) []section {
 				p.Line("link: %s", render.LinkText(*s.Link))
 			}
 		}), moreCommand: "weir status"},
+		firstCopiesSection(s, width),
 		groupSection(s),
 		{
 			lines: renderLines(func(p *output.Printer) {
@@ -144,6 +145,16 @@ func statusSections(s api.Status, width int) []section {
 
 	return append(parts, fixed(adviceLines("next: ", nextAction(s), width)))
 }
+
+// firstCopiesSection shows the progress of all first copies together.
+func firstCopiesSection(s api.Status, width int) section {
+	if s.FirstCopies == nil {
+		return section{}
+	}
+	return fixed(wrap(firstCopiesLabel+s.FirstCopies.Text(), width, 2))
+}
+
+const firstCopiesLabel = "first copies: "
 
 // conversionSection is not truncated, because the end of its line names the daemon to upgrade.
 func conversionSection(s api.Status) section {

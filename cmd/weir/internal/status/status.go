@@ -136,6 +136,10 @@ func showStatus(p *output.Printer, s api.Status) {
 		p.Row("  link", render.LinkText(*s.Link))
 	}
 
+	if s.FirstCopies != nil {
+		p.Line("  %s%s", firstCopiesLabel, s.FirstCopies.Text())
+	}
+
 	showStore(p, s.Store)
 	showSpace(p, s.Space)
 	for _, l := range slices.Concat(conversionSection(s).lines, versionSection(s).lines) {
