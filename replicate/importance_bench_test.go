@@ -110,6 +110,7 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 		s.important = func([]intercept.EpochVolume) bool { return false }
 	}
 
+	s.turn.queue = new(turnQueue) // the copies do not take turns, so that they compete like the bulk writes of hosts
 	traffic.SetImportance(s.Important)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(b.Context()) })
