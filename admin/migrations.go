@@ -38,7 +38,7 @@ type Failovers interface {
 	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 	// FinishMove makes the gateways that serve the volumes of another gateway their home. It deletes
 	// no data, and calling it again completes an interrupted call.
-	FinishMove(ctx context.Context, gateway string, report func(api.Progress)) (api.FinishedMove, error)
+	FinishMove(ctx context.Context, in api.MoveRequest, report func(api.Progress)) (api.FinishedMove, error)
 }
 
 // Failbacks brings a group back to the gateway that it was cut over from.
@@ -73,8 +73,8 @@ func migrationRoutes(b Backend) []*route {
 			return b.Runs.CutoverVolumes(ctx, in.Body, report)
 		}),
 		progressRoute(calls.FinishMove, func(ctx context.Context, in calls.With[api.MoveRequest], report func(api.Progress)) (api.FinishedMove, error) {
-			done, err := b.Failovers.FinishMove(ctx, in.Body.Name, report)
-			if err != nil {
+			done, err := b.Failovers.FinishMove(ctx, in.Body, report)
+			if err != nil || in.Body.DryRun {
 				return done, err
 			}
 
@@ -115,18 +115,17 @@ func adviceAfterFinish(st api.Status, done api.FinishedMove) (notes []string) {
 	alone := false
 	for _, g := range done.Groups {
 		seen, _ := st.Group(g.ID) // nothing is advised for an unknown group
-		alone = alone || seen.Recovery.OneComputer
+		alone = alone || seen.Recovery.OneComputer || !seen.Attached()
 
 		plan, _ := api.PlanOf(st.Plans, g.ID)
-		note := api.Step("Plan "+plan+" would serve the volumes where they already are. Remove them from it, or delete it", "weir recovery delete "+shell.Word(plan))
+		note := api.Step("Plan "+plan+" would fail groups over to where they already are. Remove them from it, or delete it", "weir recovery delete "+shell.Word(plan))
 		if plan != "" && !slices.Contains(notes, note) {
 			notes = append(notes, note)
 		}
 	}
 
 	if alone {
-		notes = append(notes, "One computer has all current copies of these volumes, so keep the old disks until another site protects the volumes.",
-			api.OneComputerAdvice)
+		notes = append(notes, api.OneComputerAdvice)
 	}
 	return notes
 }

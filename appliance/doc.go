@@ -119,6 +119,7 @@
 //	DATA/restores/                the unfinished restores of machines; see docs/dev/formats/restore.md
 //	DATA/failbacks/               this gateway's part of each failback; see docs/dev/formats/failback.md
 //	DATA/unsent/                  the writes that a failback has set aside because they were never replicated
+//	DATA/moved.json               the paths of the outdated disks of a finished move, by volume
 //	DATA/seeds/                   the descriptions of carried disk images
 //	DATA/failovers/               the disks that failovers at this node have released
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node

@@ -361,6 +361,7 @@ func (s *System) open(l restartState) error {
 		Groups:    s.groups,
 		Shared:    s.shared,
 		Gateway:   s.gateway,
+		VMs:       s.vms,
 		Frontends: s.frontends,
 	}
 

@@ -2,18 +2,21 @@ package api
 
 import "github.com/weirstor/weir/target/shell"
 
-// MoveRequest names the attached volumes of a move.
+// MoveRequest names the groups of a move.
 type MoveRequest struct {
-	Name string `json:"name" doc:"a gateway, which stands for all its groups of attached volumes; for a cutover also one group, as GATEWAY/GROUP or by a volume"`
+	Name string `json:"name" doc:"a gateway, which stands for all its groups; for a cutover also one group, as GATEWAY/GROUP or by a volume"`
+
+	DryRun       bool `json:"dry_run,omitempty" doc:"only to finish a move: list the groups, and change nothing"`
+	StopMachines bool `json:"stop_machines,omitempty" doc:"for a cutover: machines may be shut down; otherwise a move that includes one is refused"`
 }
 
-// Move is the result of moving attached volumes to the standby site.
+// Move is the result of moving volumes and machines to the standby site.
 type Move struct {
 	Groups []Failover `json:"groups" doc:"each with the gateway that serves it"`
-	Notes  []string   `json:"notes,omitempty" doc:"the groups that were left out, and why"`
+	Notes  []string   `json:"notes,omitempty" doc:"the machines that have moved, and the groups that were left out"`
 }
 
-// FinishedMove is the result of making the destination of a move the home of its volumes.
+// FinishedMove is the result of making the destination of a move the home of its groups.
 type FinishedMove struct {
 	Gateway   string          `json:"gateway" doc:"the former home"`
 	Groups    []FinishedGroup `json:"groups" doc:"empty if an earlier call has finished the move"`
@@ -69,3 +72,6 @@ func (s Status) OneComputerText() string {
 	}
 	return OneComputerText("groups " + ShortList(names, 4))
 }
+
+// KeepOldDisks is the format of the sentence that introduces the leftovers at a gateway.
+const KeepOldDisks = "Keep these outdated disks on %s until another site protects the data. They also shorten that copy:"

@@ -39,6 +39,7 @@ const (
 	StepFailOver SiteStep = "fail-over"
 	StepWait     SiteStep = "wait"
 	StepFailBack SiteStep = "fail-back"
+	StepFinish   SiteStep = "finish"
 )
 
 // Situation states what is happening at a site, and what to do next. A node describes all hosts,
@@ -53,7 +54,7 @@ type Situation struct {
 	Machines []string `json:"machines,omitempty" doc:"the machines that it concerns"`
 	Plan     string   `json:"plan,omitempty" doc:"the recovery plan of the next step"`
 
-	Step    SiteStep `json:"step,omitempty" enum:"protect,plan,drill,repair,fail-over,wait,fail-back" doc:"absent: nothing needs to be done"`
+	Step    SiteStep `json:"step,omitempty" enum:"protect,plan,drill,repair,fail-over,wait,fail-back,finish" doc:"absent: nothing needs to be done"`
 	Label   string   `json:"label,omitempty" doc:"the text of the step's button"`
 	Link    string   `json:"link,omitempty" doc:"the page of the step: a path in this daemon's console, or a URL in that of another; absent if that is not known"`
 	Command string   `json:"command,omitempty" doc:"the command of the step"`

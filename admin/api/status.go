@@ -61,6 +61,7 @@ type Status struct {
 	Disks     []Disk    `json:"disks"`
 	Cluster   *Cluster  `json:"cluster,omitempty"`
 	Outage    *Outage   `json:"outage,omitempty" doc:"present while the cluster does not answer; the disks are then listed as last seen, if at all"`
+	Retired   bool      `json:"retired,omitempty" doc:"at a gateway: all its groups have moved for good, and its cluster has revoked it"`
 	Link      *Link     `json:"link,omitempty" doc:"at a gateway: its link to the provider"`
 	Alerts    []Alert   `json:"alerts" doc:"what is wrong now"`
 	Store     *Store    `json:"store,omitempty" doc:"storage of this process's provider node"`

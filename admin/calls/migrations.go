@@ -34,13 +34,13 @@ var (
 	})
 
 	CutoverVolumes = declare[With[api.MoveRequest], api.Move]("cutoverVolumes", "POST /moves", Spec{
-		Summary: "Cut over the attached volumes of a gateway, and serve them at this site, or continue doing so; at a provider",
+		Summary: "Cut over the groups of a gateway, and serve or start them at this site, or continue doing so; at a provider",
 		Role:    Admin,
 		Long:    true,
 	})
 
 	FinishMove = declare[With[api.MoveRequest], api.FinishedMove]("finishMove", "POST /moves/finish", Spec{
-		Summary: "Make this site the home of the volumes that it serves for a gateway, and revoke that gateway if it has nothing else; at a provider",
+		Summary: "Make this site the home of the groups that have moved here from a gateway, and revoke that gateway if it has nothing else; at a provider",
 		Role:    Admin,
 		Long:    true,
 	})

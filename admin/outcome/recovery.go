@@ -136,7 +136,7 @@ func moveFinished(m api.FinishedMove) Outcome {
 	}
 
 	if len(m.Leftovers) > 0 {
-		out = out.and("These disks and directories on %s are outdated. Delete them, or keep the disks as seeds:", m.Gateway)
+		out = out.and(api.KeepOldDisks, m.Gateway)
 	}
 	for _, left := range m.Leftovers {
 		out.Text += fmt.Sprintf("\n– volume %s: %s, and directory %s", left.Volume, left.Path, left.Directory)

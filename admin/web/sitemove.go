@@ -31,6 +31,13 @@ func (v *visit) siteMoves() siteMoves {
 	moves.Arrived = joinByHome(slices.DeleteFunc(v.servedGroups(), func(g servedGroup) bool { return g.Running }))
 
 	list, _ := v.site.opt.Source.MachineList() // a daemon that has not started moves nothing
+	for _, m := range list.Items {
+		isListed := slices.ContainsFunc(moves.Arrived, func(g servedGroup) bool { return g.home == m.Home.Gateway })
+		if m.Kind != "" && m.Away && m.Live.Planned && m.Protector != "" && !isListed {
+			moves.Arrived = append(moves.Arrived, servedGroup{Failback: api.FailbackScope{Machine: m.Name}, home: m.Home.Gateway})
+		}
+	}
+
 	byTitle := func(a, b api.Group) int { return cmp.Compare(a.Title(), b.Title()) }
 	for _, g := range slices.SortedFunc(slices.Values(v.status.Groups), byTitle) {
 		atHome := g.Awaited() && g.Home() == "" && g.Elsewhere == nil

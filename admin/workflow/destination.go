@@ -39,8 +39,8 @@ type CloneLister interface {
 	Clones(ctx context.Context) ([]api.Clone, error)
 }
 
-// ServeAdvice says how to make a daemon serve its clones over NBD.
-const ServeAdvice = "restart the node with the setting serve_nbd (--serve-nbd HOST:PORT), or a gateway with nbd; the clone is kept"
+// serveAdvice says how to make a daemon serve its clones over NBD.
+const serveAdvice = "restart the node with the setting serve_nbd (--serve-nbd HOST:PORT), or a gateway with nbd; the clone is kept"
 
 // CloneDestination returns the volumes of a clone in the form of a migration's destination.
 func CloneDestination(ctx context.Context, d CloneLister, name string) (m api.Migration, err error) {
@@ -54,7 +54,7 @@ func CloneDestination(ctx context.Context, d CloneLister, name string) (m api.Mi
 
 		for _, v := range c.Volumes {
 			if v.Attach.NBD == "" && (!c.Filled || v.Place == "") {
-				return m, api.Advise(fmt.Errorf("%w: clone %s has no NBD address, so no machine can use it", api.ErrConflict, name), "%s", cmp.Or(c.Error, ServeAdvice))
+				return m, api.Advise(fmt.Errorf("%w: clone %s has no NBD address, so no machine can use it", api.ErrConflict, name), "%s", cmp.Or(c.Error, serveAdvice))
 			}
 			m.Clone.Volumes = append(m.Clone.Volumes, api.MigrationCloneVolume{
 				Volume: v.Volume,

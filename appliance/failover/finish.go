@@ -19,22 +19,22 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// finishing is one attempt to finish the move of a gateway's volumes.
+// finishing is one attempt to finish the move of a gateway's volumes and machines.
 type finishing struct {
 	*Coordinator
 	site   standbySite
-	groups []*rpc.GroupStatus // those that are served for the gateway; the failed-over ones last
+	groups []*rpc.GroupStatus // those that have come from the gateway; the failed-over ones last
 	result api.FinishedMove
 }
 
 // FinishMove implements admin.Failovers. It stores no progress. A group's record is all that links it
 // to its former home, so it changes last, and a repeated call finds the work that is left.
-func (s *Coordinator) FinishMove(ctx context.Context, gateway string, report func(api.Progress)) (api.FinishedMove, error) {
+func (s *Coordinator) FinishMove(ctx context.Context, in api.MoveRequest, report func(api.Progress)) (api.FinishedMove, error) {
 	if s.proc.Role != api.RoleProvider {
 		return api.FinishedMove{}, api.Advise(fmt.Errorf("%w: a move is finished at its destination", api.ErrUnsupported), "run the command on a provider node")
 	}
 
-	f := &finishing{Coordinator: s, result: api.FinishedMove{Gateway: gateway}}
+	f := &finishing{Coordinator: s, result: api.FinishedMove{Gateway: in.Name}}
 	if err := f.findGroups(ctx); err != nil || len(f.groups) == 0 {
 		return f.result, err
 	}
@@ -58,12 +58,18 @@ func (s *Coordinator) FinishMove(ctx context.Context, gateway string, report fun
 	if err := f.forEach(ctx, f.checkServed); err != nil {
 		return f.result, err
 	}
+	if in.DryRun {
+		for _, g := range f.groups {
+			f.result.Groups = append(f.result.Groups, finishedGroup(g))
+		}
+		return f.result, nil
+	}
 	if err := noreturn.Pass(ctx); err != nil {
 		return f.result, err
 	}
 
 	// The former home can be asked only while it has its rights.
-	report(api.Progress{What: "asking gateway " + gateway})
+	report(api.Progress{What: "asking gateway " + in.Name})
 	if err := f.releaseCopies(ctx); err != nil {
 		return f.result, err
 	}
@@ -86,11 +92,20 @@ func (f *finishing) findGroups(ctx context.Context) (err error) {
 	}
 
 	gateway := f.result.Gateway
+	f.result.Revoked = f.cluster.Contact(gateway) == contact.Revoked
+
 	var failedOver []*rpc.GroupStatus
 	for _, g := range f.site.all {
+		m := g.GetMachine()
+		isMachine := m.GetKind() != "" && m.GetLive() != nil && !describe.Retired(g)
 		switch {
-		case !describe.Served(g) || g.GetMachine().GetKind() != "" || describe.HomeGateway(g) != gateway:
-		case describe.AwayAfterFailover(g.GetMachine()):
+		case describe.HomeGateway(g) != gateway, !isMachine && !describe.Served(g):
+		case isMachine && (describe.HasLeft(g) || !describe.HasProtector(g)):
+			f.note("Machine " + m.GetName() + " is left out, because no gateway of this site protects it yet. When one does, repeat the command.")
+		case isMachine && describe.AwayAfterFailover(m) && !f.result.Revoked: // the guard of its original needs the record
+			f.note(api.Step("Machine "+m.GetName()+" is left out, because it was failed over. To keep it here, make sure that its original cannot start, "+
+				"and repeat the command after", shell.Join("weir", "cluster", "revoke", gateway, "--role", "gateway")))
+		case describe.AwayAfterFailover(m):
 			failedOver = append(failedOver, g)
 		default:
 			f.groups = append(f.groups, g)
@@ -98,14 +113,16 @@ func (f *finishing) findGroups(ctx context.Context) (err error) {
 	}
 
 	f.groups = append(f.groups, failedOver...)
-	f.result.Revoked = f.cluster.Contact(gateway) == contact.Revoked
 	if len(f.groups) > 0 {
 		return nil
+	}
+	if len(f.result.Notes) > 0 {
+		return api.WithAdvice(fmt.Errorf("%w: no group of gateway %s is ready for the end of its move", api.ErrConflict, gateway), f.result.Notes...)
 	}
 
 	leftovers := api.Step("to find the outdated disks of a move that is already finished, run on its old gateway", "weir events")
 	if !f.result.Revoked {
-		return api.WithAdvice(fmt.Errorf("%w: this site serves no volumes whose home is gateway %.64q, so there is no move to finish", api.ErrNotFound, gateway),
+		return api.WithAdvice(fmt.Errorf("%w: this site has no volumes or machines whose home is gateway %.64q, so there is no move to finish", api.ErrNotFound, gateway),
 			api.Step("to list the groups with their gateways", "weir group list"), leftovers)
 	}
 
@@ -136,6 +153,10 @@ func (f *finishing) checkServed(ctx context.Context, i int) error {
 
 	if describe.GatewayGone(f.site.all, g.GetGatewayName()) {
 		return refuse(errors.New("it is stopped or unreachable"))
+	}
+
+	if g.GetMachine().GetKind() != "" { // its protector has the disks, and findGroups has checked that
+		return nil
 	}
 
 	in := serveorder.Request{Action: serveorder.Follow, Group: groupID(g), Since: g.GetMachine().GetLive().GetSince()}
@@ -176,6 +197,9 @@ func (f *finishing) releaseCopies(ctx context.Context) error {
 
 	for i, g := range f.groups {
 		f.result.Leftovers = append(f.result.Leftovers, replies[i].Leftovers...)
+		if g.GetMachine().GetKind() == api.SourceServer {
+			f.note("Weir no longer powers the old server " + describe.HomeGroup(g) + " off when it boots, so keep it off the network.")
+		}
 		if refusals[i] != nil {
 			f.noteCopy(g, refusals[i].Error())
 		} else if len(replies[i].Leftovers) == 0 {
@@ -183,7 +207,7 @@ func (f *finishing) releaseCopies(ctx context.Context) error {
 		}
 	}
 
-	switch groups, err := f.GroupsAt(ctx, gateway); {
+	switch groups, _, err := f.GroupsAt(ctx, gateway); {
 	case errors.Is(err, api.ErrUnavailable), ctx.Err() != nil:
 		return cmp.Or(err, ctx.Err())
 	case err != nil:
@@ -199,15 +223,15 @@ func (s *Coordinator) mayAnswer(gateway string) bool {
 	return state == contact.Online || state == contact.Unknown
 }
 
-// GroupsAt asks a gateway for the names of its groups that have volumes. The cluster learns of a
-// volume only with its first recovery point.
-func (s *Coordinator) GroupsAt(ctx context.Context, gateway string) ([]string, error) {
+// GroupsAt asks a gateway for the names of its groups that have volumes, and for the hosts that keep
+// them from moving. The cluster learns of a volume only with its first recovery point.
+func (s *Coordinator) GroupsAt(ctx context.Context, gateway string) ([]string, []api.AttachedHost, error) {
 	if !s.mayAnswer(gateway) {
-		return nil, errNoReply
+		return nil, nil, errNoReply
 	}
 
 	reply, err := s.cluster.Ask(ctx, gateway, serveorder.Request{Action: serveorder.List})
-	return reply.Groups, err
+	return reply.Groups, reply.Hosts, err
 }
 
 func (f *finishing) note(text string) { f.result.Notes = append(f.result.Notes, text) }
@@ -255,7 +279,7 @@ func (f *finishing) endRights(ctx context.Context) error {
 		return err
 	}
 	f.result.Revoked = true
-	f.proc.Event("warning", "certificate.revoked", "the certificates of "+gateway+" were revoked, because all its volumes have moved")
+	f.proc.Event("warning", "certificate.revoked", "the certificates of "+gateway+" were revoked, because all its groups have moved")
 	return nil
 }
 
@@ -277,8 +301,20 @@ func (f *finishing) otherUse() string {
 	return ""
 }
 
-// settle records the gateway that serves a group as its home.
+// settle records the gateway that has a group as its home.
 func (f *finishing) settle(ctx context.Context, g *rpc.GroupStatus) error {
+	// The cluster keeps a live place as an outdated copy, unless the place names the new home.
+	if !describe.Served(g) {
+		if _, err := f.cluster.ChangeMachine(ctx, groupID(g), func(m *rpc.MachineRecord) error {
+			if m.GetLive().GetSince() == g.GetMachine().GetLive().GetSince() {
+				m.Live.Gateway = g.GetGatewayName()
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+
 	_, err := f.cluster.ChangeMachine(ctx, groupID(g), func(m *rpc.MachineRecord) error {
 		if m.GetLive() == nil && m.GetHome().GetGateway() == g.GetGatewayName() { // a reply was lost
 			return nil
@@ -290,19 +326,24 @@ func (f *finishing) settle(ctx context.Context, g *rpc.GroupStatus) error {
 		// The disks stay in the record, so that their node never takes one as a standby disk.
 		m.Home = &rpc.MachineHome{Gateway: g.GetGatewayName(), Group: g.GetName(), Disks: m.GetLive().GetDisks()}
 		m.Live = nil
+		m.SetSighting(f.result.Gateway, "", nil)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 
-	done := api.FinishedGroup{
+	done := finishedGroup(g)
+	f.result.Groups = append(f.result.Groups, done)
+	f.proc.Event("info", "move.finished", fmt.Sprintf("gateway %s is now the home of %s", g.GetGatewayName(), done.Former))
+	return nil
+}
+
+func finishedGroup(g *rpc.GroupStatus) api.FinishedGroup {
+	return api.FinishedGroup{
 		ID:      describe.UUID(g.GetGroup()),
 		Name:    describe.GroupName(g),
 		Former:  describe.HomeName(g),
 		Volumes: volumeNames(g),
 	}
-	f.result.Groups = append(f.result.Groups, done)
-	f.proc.Event("info", "move.finished", fmt.Sprintf("gateway %s is now the home of the volumes of %s", g.GetGatewayName(), done.Former))
-	return nil
 }

@@ -116,7 +116,7 @@ func (s *Overview) judgeAtNode(st *api.Status, seen *rpc.StatusReply, disks []*r
 	for _, f := range s.ClusterFacts(seen, disks, st.Plans) {
 		s.claimCutover(f)
 		st.Groups = append(st.Groups, judge.Group(f))
-		if describe.HasProtector(f.Cluster) && !describe.Away(f.Cluster) {
+		if describe.HasProtector(f.Cluster) && !describe.Away(f.Cluster) && !f.OneComputer {
 			homes = append(homes, f.Cluster.GetGatewayName())
 		}
 	}
@@ -180,6 +180,13 @@ func recoveryHealth(st *api.Status) api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
+// retired reports whether the end of a move has left this gateway empty and revoked.
+func (s *Overview) retired() bool {
+	o := s.cluster.Outage()
+	return o != nil && o.Revoked && len(s.groups.Volumes()) == 0 && len(s.groups.Serving()) == len(s.groups.All()) &&
+		len(daemon.ReadOldDisks(s.proc.Config.Data)) > 0
+}
+
 func (s *Overview) componentHealth(st *api.Status) api.Health {
 	switch p := s.proc.Phase(); {
 	case p == api.HealthStarting:
@@ -187,6 +194,10 @@ func (s *Overview) componentHealth(st *api.Status) api.Health {
 		return api.Health{State: p, Reason: what, Progress: progress}
 	case p == api.HealthStopping:
 		return api.Health{State: p, Reason: "shutting down"}
+	}
+
+	if s.retired() {
+		return api.Health{State: api.HealthOK, Reason: "this gateway is retired, because its groups have moved for good"}
 	}
 
 	if s.proc.HasGateway() {
@@ -295,6 +306,7 @@ func (s *Overview) gatherStatus() api.Status {
 		st.Cluster = &c
 	}
 
+	st.Retired = s.retired()
 	st.Outage, st.Disks = s.cluster.Outage(), describe.Disks(disks, seen)
 
 	if s.proc.HasGateway() {

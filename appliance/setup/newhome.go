@@ -78,8 +78,12 @@ func isFormerHome(ctx context.Context, gateway service.Role) bool {
 func (p *planner) checkNodeUnused(ctx context.Context) error {
 	unit := service.Provider.Unit()
 	var st api.Status
+	var machines api.MachineList
 	err := atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) (err error) {
 		if _, err = client.Do(ctx, node, calls.GetPlacement, calls.None{}); err != nil { // it needs a leader
+			return err
+		}
+		if machines, err = client.Do(ctx, node, calls.ListMachines, calls.None{}); err != nil {
 			return err
 		}
 		if st, err = node.Status(ctx); err == nil && (st.Cluster == nil || st.Cluster.Leader == "") {
@@ -98,16 +102,24 @@ func (p *planner) checkNodeUnused(ctx context.Context) error {
 	}
 
 	for _, g := range st.Groups {
-		home, _, served := strings.Cut(g.Home(), "/")
+		home, _, away := strings.Cut(g.Home(), "/")
+		if i := slices.IndexFunc(machines.Items, func(m api.MachineStatus) bool { return m.GroupID == g.ID && m.Away && m.Protector != "" }); i >= 0 {
+			home, away = machines.Items[i].Home.Gateway, true
+		}
+
+		own := g.Gateway != nil && g.Gateway.Name == p.gateway.identity.Identity.Name
 		switch {
-		case served:
+		case away:
 			return api.WithAdvice(fmt.Errorf("%w: the home of group %s is still gateway %s; nothing was changed", api.ErrConflict, g.Title(), home),
-				api.Step("if the volumes stay here, first run", api.FinishCommand(home)))
+				api.Step("if the group stays here, first run", api.FinishCommand(home)))
 		case len(g.Volumes) == 0 || g.Recovery.State == api.RecoveryNotNeeded:
-		case g.Gateway.Name != p.gateway.identity.Identity.Name || g.Elsewhere != nil || !g.Attached():
+		case own && g.Elsewhere != nil:
+			return api.Advise(fmt.Errorf("%w: group %s was failed over or cut over, and no gateway has it; nothing was changed", api.ErrConflict, g.Title()),
+				"serve, protect or delete that group first")
+		case !own:
 			return api.WithAdvice(fmt.Errorf("%w: this computer is still the standby host of %s; nothing was changed", api.ErrConflict, g.Title()),
 				"move or delete that group first. To protect only new volumes at the other site, leave out --replace-standby",
-				api.Step("if nothing of gateway "+g.Gateway.Name+" needs protection any more, run", "weir cluster revoke "+shell.Word(g.Gateway.Name)))
+				api.Step("if nothing of gateway "+g.Gateway.Name+" needs protection any more, run", shell.Join("weir", "cluster", "revoke", g.Gateway.Name, "--role", "gateway")))
 		}
 	}
 	return nil

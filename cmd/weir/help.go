@@ -27,7 +27,8 @@ const lifeExamples = `  weir setup standby                    # on the standby h
   weir restore db --at 14:00:05         # goes back to any second of the last day
   weir volume resize db +10G            # grows it while it is in use
   weir failover gw1 --serve             # on the standby host, if gw1 is lost
-  weir failback gw1                     # on the standby host, and then on gw1`
+  weir failback gw1                     # on the standby host, and then on gw1
+  weir migrate cutover gw1              # on the standby host, to move the whole site`
 
 // machineExamples follow a VM from its protection to its return after a failover.
 const machineExamples = `  weir protect vm web --standby /srv/standby

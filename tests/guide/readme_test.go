@@ -25,7 +25,7 @@ func TestReadmeRepeatsTheGuide(t *testing.T) {
 	want := slices.Concat(
 		read("README.md", "Replicate and restore"),
 		read("docs/guide/two-sites.md")[:3],
-		read("docs/guide/moving.md", "Move the volumes", "Finish the move"))
+		read("docs/guide/moving.md", "Move the site", "Finish the move"))
 	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("the README has the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

@@ -92,7 +92,7 @@ func (m *siteMove) start() {
 	}
 
 	m.page = guide.Follow(m.t, m.ctx, m.binary, "moving.md",
-		"Try it on a clone", "Move the volumes", "Finish the move", "Protect the volumes again")
+		"Try it on a clone", "Move the site", "Finish the move", "Protect the site again")
 	for _, h := range []*host{m.p1, m.gw1} {
 		h.shell = m.withKills(h)
 		m.page.In(h.name, h.shell)

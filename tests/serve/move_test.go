@@ -67,7 +67,7 @@ func TestSiteMovesForGood(t *testing.T) {
 	s.lacks(s.weir(s.p1, "recovery list"), "move.gw1")
 	s.has(s.weir(s.p1, "migrate cutover gw1"), "weir migrate finish gw1")
 	s.shows(s.p1, "status", "one computer has all copies of groups gw1/")
-	s.refused(s.p1, "migrate finish gw1", "add --yes")
+	s.refused(s.p1, "migrate finish gw1", "gw1/shop, as gw2/shop", "add --yes")
 
 	// The old copies are all that is left if the destination does not work.
 	s.must(s.gw2.Stop())
@@ -93,7 +93,8 @@ func TestSiteMovesForGood(t *testing.T) {
 	}
 	s.refused(s.p1, "failback gw1")
 	s.refused(s.p1, "failback web")
-	s.shows(s.gw1, "status", "if its volumes have moved for good")
+	s.shows(s.gw1, "status", "is retired")
+	s.weir(s.gw1, "status --check")
 
 	report := s.weir(s.p1, "report")
 	s.has(report, "gw2/shop", "one computer")
@@ -137,17 +138,19 @@ func TestMoveOfUnreadyVolumes(t *testing.T) {
 	s.write(s.gw1, "web", 2)
 	s.weir(s.gw1, "volume delete unsent --yes")
 
-	// A host keeps its group at home, and the message says what has become of the others.
+	// A host keeps the whole site at home.
 	host, err := s.login(s.uri(s.gw1, "plain"), "host")
 	s.must(err)
-	s.refused(s.p1, "migrate cutover gw1", "1 of 3 groups have not moved", "weir volume attach ds web --replace")
-	s.expectMoved()
+	s.refused(s.p1, "migrate cutover gw1", "nothing was changed", "weir volume attach plain --detach")
+	s.refused(s.p1, "migrate cutover plain", "is attached by")
+	s.write(s.gw1, "web", 2)
 
 	// So does a host that has lost its connection, because it may have writes in its cache.
 	s.must(host.WriteAt(bytes.Repeat([]byte{5}, 4096), 0, true))
 	s.must(host.Close())
 	s.shows(s.gw1, "session list --disconnected", "plain")
-	s.refused(s.p1, "migrate cutover gw1", "weir session forget plain")
+	s.refused(s.p1, "migrate cutover gw1", "nothing was changed", "weir session forget plain")
+	s.refused(s.p1, "migrate cutover plain", "weir session forget plain")
 	s.weir(s.gw1, "session forget plain")
 
 	s.weir(s.p1, "migrate cutover gw1")

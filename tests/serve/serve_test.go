@@ -258,7 +258,7 @@ func TestPlannedMoveServes(t *testing.T) {
 	s.weir(s.p1, "migrate cutover --plan site")
 	s.holds(s.uri(s.gw2, "ds"), 3)
 
-	s.shows(s.p1, "status", "weir failback --plan site")
+	s.shows(s.p1, "status", "weir migrate finish gw1")
 	s.weir(s.p1, "failback --plan site")
 	s.weir(s.gw1, "failback --plan site --yes")
 	s.holds(s.uri(s.gw1, "ds"), 3)

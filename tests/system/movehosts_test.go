@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -85,6 +86,57 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	s.home = gw1
 	db.expectHome()
 	wiki.expectHome()
+}
+
+// TestMoveOfAWholeSite moves a running VM, a VM that is off and a volume without a plan, and finishes
+// the move.
+//
+//weir:extra
+func TestMoveOfAWholeSite(t *testing.T) {
+	s := startFailbackSites(t, testContext(t, 10*time.Minute), nil)
+	web := s.addVM("web", "qcow2", 4<<20, textBlocks("web"))
+	s.addStoppedVM("template")
+	s.home.libvirt.Virsh(t, "autostart", "web")
+	s.weir(s.home.Daemon, "volume", "create", "files", "4M")
+	s.weir(s.home.Daemon, "disk", "add", "files", "raw", filepath.Join(s.disks, "files.img"))
+	s.weir(s.home.Daemon, "wait", "files")
+	s.awaitProtected(s.home, "web")
+	web.write(s.home, web.model, 2<<20, textBlocks("last"))
+
+	wants(t, declined(t, s.ctx, s.node, 5, "migrate", "cutover", "gw1"), "gw1/web: its machine is shut down", "weir migrate cutover gw1 --yes")
+	s.expectRunning(s.home, "web")
+	wants(t, s.weir(s.node, "migrate", "cutover", "gw1", "--yes"), "template, web", "weir volume attach files", "weir migrate finish gw1")
+	s.expectRunning(s.standby, "web")
+	s.expectRunning(s.home)
+	if plans := s.weir(s.node, "recovery", "list"); strings.Contains(plans, "move.gw1") {
+		t.Errorf("the temporary plan is left:\n%s", plans)
+	}
+
+	disk := filepath.Join(s.disks, "web-vda.raw")
+	web.note(web.model, vmtest.ShutdownCounter, []byte{1})
+	s.expectEqual(disk, web.model)
+
+	s.awaitProtected(s.standby, "web")
+	s.awaitOutput(s.node, "weir migrate finish gw1", "status")
+	testenv.Until(t, "the preview has all groups", func() bool {
+		return strings.Count(declined(t, s.ctx, s.node, 2, "migrate", "finish", "gw1"), ", as ") == 3
+	})
+	wants(t, s.weir(s.node, "migrate", "finish", "gw1", "--yes"), "gateway gw1 is revoked", web.image)
+	s.awaitOutput(s.home.Daemon, "is retired", "status")
+	testenv.Until(t, "the old VM is off", func() bool { return s.home.libvirt.Virsh(t, "domstate", "web") == "shut off" })
+	if started := s.home.libvirt.Virsh(t, "list", "--all", "--autostart", "--name"); started != "" {
+		t.Errorf("the old host would start %s", started)
+	}
+
+	// The machines are at home and protected, and their disks cannot become standby disks.
+	web.write(s.standby, web.model, 3<<20, textBlocks("at the new home"))
+	s.weir(s.standby.Daemon, "snapshot", "create", "web-vda@home")
+	s.expectRunning(s.standby, "web")
+	if list := s.weir(s.node, "machine", "list"); strings.Contains(list, "two-copies") || strings.Contains(list, "moved") {
+		t.Errorf("after the finish, the node lists:\n%s", list)
+	}
+	off := filepath.Join(s.disks, "template-vda.raw")
+	failsWith(t, s.ctx, s.node, "disk add template-vda raw "+off, "is volume template-vda itself")
 }
 
 // TestFailoverAfterAPartialMove fails a whole plan over, which must not disturb the machine that

@@ -57,6 +57,8 @@ type Reply struct {
 
 	Leftovers []api.Leftover `json:"leftovers,omitempty"` // for Release
 	Groups    []string       `json:"groups,omitempty"`    // for List
+
+	Hosts []api.AttachedHost `json:"hosts,omitempty"` // for List: some of those that no hook would stop
 }
 
 // Disk is a file or device of the node. Its proof shows that the path means the same file to both

@@ -45,11 +45,15 @@ type Agent struct {
 		DecideGroup(ctx context.Context, group string, a api.GroupAct) (api.GroupDecision, error)
 		SetGroupAside(ctx context.Context, name string) (dir string, _ error)
 	}
+	VMs interface {
+		Release(ctx context.Context, machine string, setAside func() error) error
+	}
 	Frontends interface {
 		Access(ctx context.Context, volume string) (api.Access, error)
 	}
 
-	taking sync.Mutex // held from looking for a group until it is created
+	releasing sync.Mutex // guards the file of the old disks
+	taking    sync.Mutex // held from looking for a group until it is created
 }
 
 // Start answers orders until the daemon stops. All components must have started.

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/failover/serveorder"
+	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -36,7 +39,8 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 	if err != nil {
 		return reply, err
 	}
-	if seen := cluster.GroupByID(st, id.String()); seen == nil || seen.GetGatewayName() == a.Proc.CertName || describe.HasLeft(seen) {
+	seen := cluster.GroupByID(st, id.String())
+	if seen == nil || seen.GetGatewayName() == a.Proc.CertName || describe.HasLeft(seen) {
 		return reply, errors.New("no other gateway has taken it")
 	}
 
@@ -44,24 +48,51 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 	if err := g.MarkOutdated(); err != nil { // hosts must not attach meanwhile
 		return reply, err
 	}
-	dir, err := a.Gateway.SetGroupAside(ctx, entry.Name)
+
+	var dir string
+	setAside := func() (err error) {
+		dir, err = a.Gateway.SetGroupAside(ctx, entry.Name)
+		return err
+	}
+	if seen.GetMachine().GetKind() == api.SourceVM {
+		err = a.VMs.Release(ctx, entry.Name, setAside)
+	} else {
+		err = setAside()
+	}
 	if err != nil {
 		return reply, err
 	}
 
+	a.releasing.Lock()
+	defer a.releasing.Unlock()
+	old := daemon.ReadOldDisks(a.Proc.Config.Data)
+
 	var paths []string
 	for _, v := range volumes {
 		path := cmp.Or(v.Image(), intercept.BasePath(dir, v.ID()))
+		old[v.Name()] = []string{path}
+		for _, d := range seen.GetMachine().GetHome().GetDisks() {
+			if d.GetVolume() == v.Name() && seen.GetMachine().GetKind() == api.SourceVM && filepath.IsAbs(d.GetPath()) {
+				old[v.Name()], path = []string{d.GetPath(), path}, d.GetPath()
+			}
+		}
+
 		reply.Leftovers = append(reply.Leftovers, api.Leftover{Volume: v.Name(), Path: path, Directory: dir})
 		paths = append(paths, path)
 	}
 
 	// The reply may be lost, and cannot be repeated.
 	a.Proc.Event("info", "move.finished", fmt.Sprintf("group %s has moved for good; its outdated volumes are %s", entry.Name, strings.Join(paths, ", ")))
+	if err := a.Proc.Files.ReplaceJSON(daemon.OldDisksPath(a.Proc.Config.Data), old); err != nil {
+		a.Proc.Log.Warn("cannot record the old disks", "err", err)
+	}
 	return reply, nil
 }
 
-// list names the groups that have volumes, or may have some.
+// hostsMax keeps the reply to List small.
+const hostsMax = 32
+
+// list names the groups that have volumes, or may have some, and the hosts that no hook would stop.
 func (a *Agent) list() (reply serveorder.Reply) {
 	for _, entry := range a.Groups.All() {
 		if g := entry.Current().Group; g == nil || len(g.Path.Volumes()) > 0 || g.Protector() != nil {
@@ -69,5 +100,12 @@ func (a *Agent) list() (reply serveorder.Reply) {
 		}
 	}
 	slices.Sort(reply.Groups)
+
+	for _, g := range a.Groups.Serving() {
+		if hasHook, _ := daemon.Exists(g.Hooks.Path(group.HookQuiesce)); !hasHook && g.Diverged.Get() == nil { // the cutover checks again
+			reply.Hosts = append(reply.Hosts, g.Hosts()...)
+		}
+	}
+	reply.Hosts = reply.Hosts[:min(len(reply.Hosts), hostsMax)]
 	return reply
 }

@@ -77,7 +77,7 @@ func (a *attachment) generationNote(iqn, list string) []string {
 func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 	name := shell.PowerShell(iqn)
 	sessions := "Get-IscsiSession | Where-Object TargetNodeAddress -eq " + name
-	r := api.AttachRecipe{ID: "windows", On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote()}
+	r := api.AttachRecipe{ID: "windows", On: "Windows over iSCSI (PowerShell, from its documentation, not tried)" + a.secretsNote()}
 	r.On += "; Windows removes the disk after 60 seconds without the gateway, unless you raise MaxRequestHoldTime"
 
 	// PowerShell cannot add a static target, and QAddTarget takes no port. T keeps the target after

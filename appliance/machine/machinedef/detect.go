@@ -23,6 +23,7 @@ type Partitioned struct {
 	GPT        bool
 	SectorSize int  // the size for which the table was written; 0 if there is no table
 	BootCode   bool // the first sector has code for the BIOS
+	Active     bool // an MBR partition is marked as the one to boot
 }
 
 func (p Partitioned) has(types ...string) bool {
@@ -39,6 +40,22 @@ func (p Partitioned) firmware() api.Firmware {
 		return api.FirmwareUEFI
 	}
 	return ""
+}
+
+// ChooseBootDisk returns d with the first disk that has a loader for its firmware as the boot disk.
+// d must have no boot order. volumes has an element for each of its disks.
+func ChooseBootDisk(d Definition, volumes []Partitioned) Definition {
+	boot := slices.IndexFunc(volumes, func(p Partitioned) bool {
+		if d.Firmware == api.FirmwareBIOS {
+			return p.BootCode && (p.Active || p.has(biosBootType) || p.has(linuxTypes...)) // Windows writes boot code to every disk
+		}
+		return p.has(efiSystemTypes...)
+	})
+	if boot > 0 {
+		d.Disks = slices.Clone(d.Disks)
+		d.Disks[boot].Boot = 1
+	}
+	return d
 }
 
 // Detect returns a definition for a group that has none, and a note that explains it. The boot disk

@@ -2,6 +2,7 @@ package machineservice
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -44,8 +45,10 @@ func (s *Service) ClusterFacts(st *rpc.StatusReply, disks []*rpc.DiskStatus, pla
 			g := all[i].Cluster
 			all[i].HomeRevoked = node.IsRevoked(describe.HomeGateway(g))
 
-			// The original of a protected machine that is at home may be on any computer.
-			hasOriginal := g.GetMachine().GetKind() != "" && !describe.Away(g)
+			// The original of a protected machine that is at home may be on any computer, unless
+			// it has moved onto the disks of a node.
+			hasOriginal := g.GetMachine().GetKind() != "" && !describe.Away(g) &&
+				!slices.ContainsFunc(g.GetMachine().GetHome().GetDisks(), func(d *rpc.MachineDisk) bool { return d.GetNode() != "" })
 			all[i].OneComputer = !hasOriginal && describe.OneComputer(st, g, all[i].Disks) && node.BucketUse() == nil
 		}
 	}

@@ -139,7 +139,7 @@ func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 
 	kind := cluster.GroupByID(s.knownStatus(ctx), m.GroupID).GetMachine().GetKind()
 	s.checkWhole(ctx, &m, p, kind, stored)
-	fill(ctx, &m, stored, volumes)
+	fill(ctx, &m, kind, stored, volumes)
 	m.Definition = forCopy(kind, m.Definition)
 	return m, ctx.Err()
 }
@@ -167,8 +167,8 @@ func present(ctx context.Context, g *group.Group) api.Machine {
 		volumes = append(volumes, volume{v.Name(), v})
 	}
 
-	fill(ctx, &m, stored, volumes)
 	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	fill(ctx, &m, seen.GetMachine().GetKind(), stored, volumes)
 	m.Definition = forCopy(seen.GetMachine().GetKind(), m.Definition)
 	return m
 }
@@ -183,13 +183,15 @@ func (v volume) describe() machinedef.Volume {
 }
 
 // fill sets the definition of m from its stored form, or else from the partitions of the volumes.
-func fill(ctx context.Context, m *api.Machine, stored []byte, volumes []volume) {
+func fill(ctx context.Context, m *api.Machine, kind string, stored []byte, volumes []volume) {
 	def, err := machinedef.Decode(stored)
 	if m.Source = api.MachineStored; err != nil {
 		if m.Source = api.MachineDetected; len(stored) > 0 {
 			m.Notes = append(m.Notes, fmt.Sprintf("the stored definition is ignored: %v", err))
 		}
-		def = detect(ctx, m, volumes)
+		var note string
+		def, note = machinedef.Detect(readTables(ctx, m, volumes))
+		m.Notes = append(m.Notes, note)
 	}
 
 	var described []machinedef.Volume
@@ -199,10 +201,19 @@ func fill(ctx context.Context, m *api.Machine, stored []byte, volumes []volume) 
 
 	fitted, notes := machinedef.Fit(def, described)
 	m.Definition, m.Notes = fitted, append(m.Notes, notes...)
+
+	// The order of the disks in an imported file says nothing about booting.
+	unordered := !slices.ContainsFunc(fitted.Disks, func(d api.MachineDisk) bool { return d.Boot != 0 })
+	if kind == "" && m.Source == api.MachineStored && len(fitted.Disks) > 1 && unordered {
+		var disks []volume
+		for _, d := range fitted.Disks {
+			disks = append(disks, volumes[slices.IndexFunc(volumes, func(v volume) bool { return v.name == d.Volume })])
+		}
+		m.Definition = machinedef.ChooseBootDisk(fitted, readTables(ctx, m, disks))
+	}
 }
 
-func detect(ctx context.Context, m *api.Machine, volumes []volume) machinedef.Definition {
-	var disks []machinedef.Partitioned
+func readTables(ctx context.Context, m *api.Machine, volumes []volume) (disks []machinedef.Partitioned) {
 	for _, v := range volumes[:min(len(volumes), machinedef.DisksMax)] {
 		if ctx.Err() != nil {
 			break
@@ -219,12 +230,11 @@ func detect(ctx context.Context, m *api.Machine, volumes []volume) machinedef.De
 			GPT:        t.GPT,
 			SectorSize: t.SectorSize,
 			BootCode:   t.BootCode,
+			Active:     t.Active,
 		})
 	}
 
-	def, note := machinedef.Detect(disks)
-	m.Notes = append(m.Notes, note)
-	return def
+	return disks
 }
 
 // SetMachine implements admin.Machines.

@@ -186,6 +186,7 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 	if m.Live == nil && (atHome || arrived) || m.Kind == "" && atHome && !o.holds {
 		if m.Kind, m.Identity = p.Kind, cmp.Or(o.identity, m.Identity); len(o.place.Disks) > 0 || len(m.Home.GetDisks()) == 0 || !atHome {
 			carryPower(o.place, m.Home, now)
+			carryNodes(o.place, m.Home)
 			m.Home = o.place
 		}
 	}
@@ -202,6 +203,15 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 		m.Compared = 0
 	case was.IsZero() || p.Compared.Before(was) || p.Compared.Sub(was) > max(now.Sub(was)/20, time.Minute):
 		m.Compared = p.Compared.UnixNano()
+	}
+}
+
+// carryNodes keeps the marks of the disks that a finished move has taken over from a node.
+func carryNodes(to, from *rpc.MachineHome) {
+	for _, d := range to.GetDisks() {
+		if i := slices.IndexFunc(from.GetDisks(), func(was *rpc.MachineDisk) bool { return was.GetPath() == d.GetPath() }); i >= 0 {
+			d.Node = from.GetDisks()[i].GetNode()
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ func unknownValue(rule, subject string) Observation {
 
 // observeProviders returns the observations for an outage in which no provider node is reachable.
 func observeProviders(st *api.Status) (out []Observation) {
-	if st.Outage == nil {
+	if st.Outage == nil || st.Retired {
 		return nil
 	}
 

@@ -232,6 +232,10 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 
 	w := v.about(api.SiteProtected, "info", v.Members)
 	switch {
+	case st.Retired:
+		w.Stage, w.Text = api.SiteMoved, "This gateway is retired, because its groups have moved for good."
+		w.Advice = "Keep the old disks until another site protects the data. This computer can become the standby host."
+		w.step(api.StepProtect, "Protect the new site", "", "setup", "standby")
 	case list.Stale:
 		w.Stage, w.Level, w.Text = api.SiteUnknown, "error", "The cluster does not answer, so no new recovery points reach the standby site."
 		w.step(api.StepRepair, "Show the cluster", "/cluster", "doctor")
@@ -263,6 +267,10 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w = v.about(api.SiteMoved, "info", moved)
 		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."
 		w.failBack(api.StepFailBack, "Fail back")
+		if st.Role == api.RoleProvider && moved[0].Protector != "" {
+			w.Advice = w.standbyAdvice() + "Check the applications, and finish the move. Until then, a failback reverses it."
+			w.step(api.StepFinish, "Finish the move", "/migrations", "migrate", "finish", moved[0].Home.Gateway)
+		}
 	case len(v.Members) == 0:
 		w.Stage, w.Text = api.SiteEmpty, "Nothing is protected yet."
 		if w.step(api.StepProtect, "Protect machines", "/protect", "protect", "vm", "--all"); st.Role == api.RoleProvider {

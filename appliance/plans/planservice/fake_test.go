@@ -400,4 +400,6 @@ func (s *fakeSite) ReadSample(context.Context, *rpc.PointInfo, string) (int64, e
 	return 0, s.readErr
 }
 
-func (s *fakeSite) GroupsAt(context.Context, string) ([]string, error) { return nil, nil }
+func (s *fakeSite) GroupsAt(context.Context, string) ([]string, []api.AttachedHost, error) {
+	return nil, nil, nil
+}

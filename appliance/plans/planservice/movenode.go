@@ -144,7 +144,7 @@ func (s *Service) planCutovers(ctx context.Context, p *plan, groups groupSet, d 
 	switch {
 	case err != nil || together == "":
 	case p.Temporary: // the user knows of no plan
-		err = fmt.Errorf("%w: the volumes cannot move yet:\n%s", api.ErrConflict, strings.TrimSpace(together))
+		err = fmt.Errorf("%w: the groups cannot move yet:\n%s", api.ErrConflict, strings.TrimSpace(together))
 	default:
 		err = api.Advise(fmt.Errorf("%w: plan %s is not ready for this move, and no machine was stopped:\n%s", api.ErrConflict, d.Plan, strings.TrimSpace(together)),
 			"remove the cause, or select other machines with --host or --machine")

@@ -23,7 +23,7 @@ import (
 // temporaryGrace is how long the node leaves an idle temporary plan to the command that has set it.
 const temporaryGrace = time.Minute
 
-// volumeMove is one attempt to move groups of attached volumes to this site.
+// volumeMove is one attempt to move a gateway, or one of its groups, to this site.
 type volumeMove struct {
 	*Service
 	name   string // as in the request
@@ -39,17 +39,30 @@ type volumeMove struct {
 // CutoverVolumes implements admin.Runs. The cutovers are those of a planned move. The groups
 // that are in no plan get a temporary one.
 func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report func(api.Progress)) (api.Move, error) {
+	if in.DryRun {
+		return api.Move{}, fmt.Errorf("%w: a cutover has no dry run", api.ErrInvalid)
+	}
+
 	v := &volumeMove{Service: s, name: in.Name, report: report}
 	if err := v.selectGroups(ctx); err != nil {
 		return api.Move{}, err
 	}
 
-	// Nothing may delay the groups whose volumes are closed.
+	// Nothing may delay the groups that are between the sites.
 	resumes := v.hasBegun()
 	if !resumes {
 		if err := v.checkComplete(ctx); err != nil {
 			return api.Move{}, err
 		}
+		if err := v.checkDestination(ctx); err != nil {
+			return api.Move{}, err
+		}
+	}
+
+	if stops := v.stops(); len(stops) > 0 && !in.StopMachines {
+		return api.Move{}, api.WithAdvice(fmt.Errorf("%w: nothing was changed, because the move would stop machines:\n%s",
+			api.ErrConflict, strings.Join(stops, "\n")),
+			api.Step("to move them too, run", api.MoveCommand(v.name)+" --yes"), "to move only one group, name it instead of the gateway")
 	}
 
 	if err := v.planTheRest(ctx); err != nil {
@@ -68,12 +81,46 @@ func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report
 	}
 
 	if resumes {
-		for _, name := range v.unknownGroups(ctx) {
+		unknown, _ := v.askGateway(ctx)
+		for _, name := range unknown {
 			v.notes = append(v.notes, api.Step(v.name+"/"+name+" is left out, because it has no recovery point yet. When it has one, run",
 				api.MoveCommand(v.name)))
 		}
 	}
+
+	var machines []string
+	for _, id := range v.ids {
+		if v.isMachine(id) {
+			machines = append(machines, describe.HomeGroup(v.groups[id]))
+		}
+	}
+	if len(machines) > 0 {
+		v.notes = append(v.notes, api.Step("These machines have moved: "+strings.Join(machines, ", ")+". To keep them here for good, run",
+			api.FinishCommand(v.gateway())))
+	}
 	return api.Move{Groups: served, Notes: v.notes}, nil
+}
+
+func (v *volumeMove) gateway() string { return describe.HomeGateway(v.groups[v.ids[0]]) }
+
+// isMachine reports whether the move starts a machine on the disks of a group, and does not serve them.
+func (v *volumeMove) isMachine(id string) bool {
+	p, entry := v.entryOf(id)
+	return v.groups[id].GetMachine().GetKind() != "" || (p != nil && !entry.Serve)
+}
+
+// stops says for each machine that is still at home how the move stops it.
+func (v *volumeMove) stops() (lines []string) {
+	for _, id := range v.ids {
+		switch g := v.groups[id]; {
+		case leftHome(g), !v.isMachine(id):
+		case g.GetMachine().GetKind() == api.SourceServer:
+			lines = append(lines, describe.HomeName(g)+": the server is frozen and powered off, and then starts here as a VM")
+		default:
+			lines = append(lines, describe.HomeName(g)+": its machine is shut down if it runs, and then starts here")
+		}
+	}
+	return lines
 }
 
 // selectGroups finds the groups of the request. It waits for the report of a gateway that has just
@@ -142,20 +189,19 @@ func (set groupSet) called(name string) (ids []string, ofGateway bool, _ error) 
 	return nil, false, api.WithAdvice(fmt.Errorf("%w: %d groups match %s, so name one as GATEWAY/GROUP", api.ErrConflict, len(ids), name), list)
 }
 
-// keepMovable selects the groups that can be served, and notes why the others are left out.
+// keepMovable selects the groups that can move, and notes why the others are left out.
 func (v *volumeMove) keepMovable(ids []string, ofGateway bool) error {
 	for _, id := range ids {
 		g := v.groups[id]
-		p, entry := v.entryOf(id)
+		p, _ := v.entryOf(id)
 		name := describe.HomeName(g)
 
 		var note string
 		switch {
-		case p != nil && !entry.Serve:
-			note = api.Step(name+" is left out, because a plan starts its machine. To move it",
-				shell.Join("weir", "migrate", "cutover", "--plan", p.name(), "--machine", name))
-		case g.GetMachine().GetKind() != "":
-			note = api.Step(name+" is left out, because only a plan starts a machine. To create one", "weir recovery new site --set")
+		case v.isMachine(id) && (describe.FailoverTerm(g) != 0 || describe.HasLeft(g) && !v.continues(p, id)):
+			note = name + " is left out, because its machine was failed over or cut over earlier."
+		case g.GetMachine().GetKind() != "" && !leftHome(g) && !describe.HasProtector(g):
+			note = name + " is left out, because its protection has ended."
 		case describe.FailedOver(g):
 			note = api.Step(name+" is left out, because it was failed over. To serve it", api.ServeCommand(name))
 		case describe.HandedOver(g):
@@ -172,7 +218,7 @@ func (v *volumeMove) keepMovable(ids []string, ofGateway bool) error {
 	}
 
 	if len(v.ids) == 0 {
-		return api.WithAdvice(fmt.Errorf("%w: %s has no attached volumes to move", api.ErrConflict, v.name), v.notes...)
+		return api.WithAdvice(fmt.Errorf("%w: %s has nothing to move", api.ErrConflict, v.name), v.notes...)
 	}
 	return nil
 }
@@ -198,29 +244,12 @@ func (v *volumeMove) continues(p *plan, id string) bool {
 }
 
 // planTheRest adds the groups that are at home and in no plan to the temporary plan of their gateway.
-func (v *volumeMove) planTheRest(ctx context.Context) (err error) {
-	var names []string
-	for _, id := range v.ids {
-		if p, _ := v.entryOf(id); p == nil && !leftHome(v.groups[id]) {
-			names = append(names, describe.GroupName(v.groups[id]))
-		}
+func (v *volumeMove) planTheRest(ctx context.Context) error {
+	draft, err := v.draftTheRest(ctx)
+	if err != nil || draft == nil {
+		return err
 	}
-	if len(names) == 0 {
-		return nil
-	}
-
-	draft := api.RecoveryPlan{Name: fmt.Sprintf("move.%.27s", describe.HomeGateway(v.groups[v.ids[0]]))}
-	if earlier := named(v.plans, draft.Name); earlier != nil {
-		if !earlier.Temporary {
-			return api.Advise(fmt.Errorf("%w: the move needs the name of plan %s", api.ErrConflict, draft.Name),
-				"add %s to a plan, and repeat the command", strings.Join(names, ", "))
-		}
-		names = slices.AppendSeq(names, maps.Keys(earlier.GroupIDs))
-	}
-
-	v.report(api.Progress{What: "checking the destination"})
-	recoveryplan.ServeFirst(&draft, names)
-	if _, err := v.setPlan(ctx, draft.Name, api.PlanSet{Plan: &draft}, true); err != nil {
+	if _, err := v.setPlan(ctx, draft.Name, api.PlanSet{Plan: draft}, true); err != nil {
 		return err
 	}
 
@@ -228,16 +257,95 @@ func (v *volumeMove) planTheRest(ctx context.Context) (err error) {
 	return err
 }
 
+// draftTheRest returns that temporary plan, or nil if no group needs it.
+func (v *volumeMove) draftTheRest(ctx context.Context) (*api.RecoveryPlan, error) {
+	ids := map[string]string{} // by name
+	for _, id := range v.ids {
+		if p, _ := v.entryOf(id); p == nil && !leftHome(v.groups[id]) {
+			ids[describe.GroupName(v.groups[id])] = id
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+
+	name := fmt.Sprintf("move.%.27s", v.gateway())
+	if earlier := named(v.plans, name); earlier != nil {
+		if !earlier.Temporary {
+			return nil, api.Advise(fmt.Errorf("%w: the move needs the name of plan %s", api.ErrConflict, name),
+				"add %s to a plan, and repeat the command", strings.Join(slices.Sorted(maps.Keys(ids)), ", "))
+		}
+		maps.Copy(ids, earlier.GroupIDs)
+	}
+
+	var served, machines []string
+	var nics []api.MachineNIC
+	for _, group := range slices.Sorted(maps.Keys(ids)) {
+		if !v.isMachine(ids[group]) {
+			served = append(served, group)
+			continue
+		}
+		m, _ := v.newestMachine(ctx, v.groups[ids[group]]) // the readiness check reports an error
+		machines, nics = append(machines, group), append(nics, m.Definition.NICs...)
+	}
+
+	draft := api.RecoveryPlan{Name: name}
+	if len(machines) > 0 {
+		draft = recoveryplan.Draft(name, cmp.Or(slices.Sorted(maps.Keys(v.proc.Config.Hypervisors))...), nics, machines, nil)
+		draft.Drill = nil
+	}
+	recoveryplan.ServeFirst(&draft, served)
+	return &draft, nil
+}
+
+// checkDestination refuses the move unless this site could serve or start every group. It stores no
+// plan.
+func (v *volumeMove) checkDestination(ctx context.Context) error {
+	v.report(api.Progress{What: "checking the destination"})
+	draft, err := v.draftTheRest(ctx)
+	if err != nil {
+		return err
+	}
+
+	plans := slices.Clone(v.plans)
+	if draft != nil {
+		record, err := v.parse(draft.Name, recoveryplan.Format(*draft), v.plans, v.groups)
+		if err != nil {
+			return fmt.Errorf("nothing was changed, because this node cannot plan the move: %w", err)
+		}
+		plans = append(without(plans, draft.Name), &plan{planRecord: record})
+	}
+
+	for _, p := range plans {
+		ids := p.memberIDs()
+		maps.DeleteFunc(ids, func(id string, _ bool) bool { return !slices.Contains(v.ids, id) || leftHome(v.groups[id]) })
+		problems, err := v.obstacles(ctx, p, v.groups, ids)
+		if err != nil {
+			return err
+		}
+		if problems != "" {
+			return api.Advise(fmt.Errorf("%w: nothing was changed, because this site is not ready:\n%s", api.ErrConflict, problems),
+				"remove the cause, or move the other groups by name. The move follows a recovery plan if you set one")
+		}
+	}
+	return nil
+}
+
 // hasBegun reports whether an earlier attempt may have left a group between the sites. Only a plan
 // knows what such a group needs.
 func (v *volumeMove) hasBegun() bool {
 	return slices.ContainsFunc(v.ids, func(id string) bool {
 		p, _ := v.entryOf(id)
-		return describe.HasLeft(v.groups[id]) || (p != nil && !leftHome(v.groups[id]))
+		if p == nil || leftHome(v.groups[id]) {
+			return describe.HasLeft(v.groups[id])
+		}
+		last := p.newest(func(r *runRecord) bool { return r.Kind == api.RunMove })
+		return last != nil && (last.unfinished() || slices.ContainsFunc(last.Machines, last.mayBeFenced))
 	})
 }
 
-// checkComplete refuses the move if a group would stay behind for want of data at this site.
+// checkComplete refuses the move if a group would stay behind for want of data at this site, or
+// because of a host.
 func (v *volumeMove) checkComplete(ctx context.Context) error {
 	var lacking, commands []string
 	var gateway string
@@ -258,13 +366,14 @@ func (v *volumeMove) checkComplete(ctx context.Context) error {
 		}
 	}
 
-	for _, name := range v.unknownGroups(ctx) {
+	unknown, hosts := v.askGateway(ctx)
+	for _, name := range unknown {
 		gateway = v.name
 		lacking = append(lacking, "group "+name)
 		commands = append(commands, "weir group show "+shell.Word(name))
 	}
 	if len(lacking) == 0 {
-		return nil
+		return v.checkHosts(hosts)
 	}
 
 	return api.WithAdvice(fmt.Errorf("%w: nothing was changed, because node %s has no filled standby disk for %s",
@@ -272,18 +381,37 @@ func (v *volumeMove) checkComplete(ctx context.Context) error {
 		api.Step("repeat the command when the disks are filled, or move the other groups by name. For the disks, run on "+gateway, commands...))
 }
 
-// unknownGroups returns, for the move of a whole gateway, its groups that have no recovery point yet.
-// A gateway that does not answer cannot cut over either, so that is no error here.
-func (v *volumeMove) unknownGroups(ctx context.Context) []string {
-	known, ofGateway, _ := v.groups.called(v.name) // selectGroups has accepted the name
-	if !ofGateway {
+// checkHosts refuses the move if there are hosts.
+func (v *volumeMove) checkHosts(hosts []api.AttachedHost) error {
+	if len(hosts) == 0 {
 		return nil
 	}
 
-	names, _ := v.failovers.GroupsAt(ctx, v.name)
+	var commands []string
+	for _, h := range hosts {
+		command := recipe.Command(recipe.Detach, h.Volume)
+		if h.Session == "" {
+			command = "weir session forget " + shell.Word(h.Volume)
+		}
+		commands = append(commands, command)
+	}
+	return api.WithAdvice(fmt.Errorf("%w: nothing was changed, because %s", api.ErrConflict, api.DescribeHosts(hosts)),
+		api.Step("detach the hosts. Forget a disconnected host only if you can do without the writes in its cache. Run on "+v.gateway(),
+			slices.Compact(commands)...))
+}
+
+// askGateway returns, for the move of a whole gateway, its groups that have no recovery point yet, and
+// its hosts. A gateway that does not answer cannot cut over either, so that is no error here.
+func (v *volumeMove) askGateway(ctx context.Context) (unknown []string, _ []api.AttachedHost) {
+	known, ofGateway, _ := v.groups.called(v.name) // selectGroups has accepted the name
+	if !ofGateway {
+		return nil, nil
+	}
+
+	names, hosts, _ := v.failovers.GroupsAt(ctx, v.name)
 	return slices.DeleteFunc(names, func(name string) bool {
 		return slices.ContainsFunc(known, func(id string) bool { return describe.HomeGroup(v.groups[id]) == name })
-	})
+	}), hosts
 }
 
 // cutOver moves those of the groups that are in p, and returns an error unless all are served.
@@ -318,11 +446,12 @@ func (v *volumeMove) checkRun(ctx context.Context, run api.Run, ids []string) er
 	for _, m := range run.Machines {
 		switch {
 		case !slices.Contains(ids, m.GroupID):
+		case succeeded(m.Result) && !m.Serve:
 		case succeeded(m.Result):
 			for _, volume := range v.groups[m.GroupID].GetVolumes() {
 				moved = append(moved, volume.GetName())
 			}
-		case v.hasLeftHome(ctx, m.GroupID):
+		case v.hasLeftHome(ctx, m.GroupID) && m.Serve:
 			failures = append(failures, m.Group+" is closed at both sites: "+cmp.Or(m.Explanation, run.Error))
 		default:
 			failures = append(failures, m.Group+": "+cmp.Or(m.Explanation, run.Error))
@@ -351,7 +480,7 @@ func (v *volumeMove) repeatAdvice() string {
 	return api.Step("no write is lost. Remove the cause, and continue with", api.MoveCommand(v.name))
 }
 
-// serve serves the groups that their gateway has cut over by itself, and describes all groups.
+// serve serves the groups that their gateway has cut over by itself, and describes all served groups.
 func (v *volumeMove) serve(ctx context.Context) ([]api.Failover, error) {
 	groups, err := v.Service.groups(ctx)
 	if err != nil {
@@ -364,7 +493,12 @@ func (v *volumeMove) serve(ctx context.Context) ([]api.Failover, error) {
 			return nil, api.WithAdvice(fmt.Errorf("%w: %s is still at its gateway", api.ErrConflict, describe.HomeName(v.groups[id])), v.repeatAdvice())
 		}
 	}
-	return v.failovers.FailoverGroups(ctx, api.FailoverGroupsRequest{Groups: v.ids, Serve: true}, v.report)
+
+	ids := slices.DeleteFunc(slices.Clone(v.ids), v.isMachine)
+	if len(ids) == 0 {
+		return []api.Failover{}, nil
+	}
+	return v.failovers.FailoverGroups(ctx, api.FailoverGroupsRequest{Groups: ids, Serve: true}, v.report)
 }
 
 // idleFor returns the time since a plan was set, or its latest run has ended.
@@ -379,6 +513,12 @@ func (p *plan) idleFor(now time.Time) time.Duration {
 	return idle
 }
 
+// mayBeFenced reports whether the move r has failed for m after the switch. A gateway that was lost
+// then may not have reported its fence.
+func (r *runRecord) mayBeFenced(m api.RunMachine) bool {
+	return r.Cutover != nil && !r.Cutover.Switched.IsZero() && len(m.Disks) > 0 && !succeeded(m.Result)
+}
+
 // dropTemporary deletes a temporary plan, unless a repeated move needs it to finish a cutover. If
 // that fails, watchMoves tries again.
 func (s *Service) dropTemporary(ctx context.Context, name string) {
@@ -387,12 +527,9 @@ func (s *Service) dropTemporary(ctx context.Context, name string) {
 		return
 	}
 
-	// A gateway that was lost after the switch may not have reported its fence.
 	halfMoved := func(r *runRecord) bool {
-		switched := r.Cutover != nil && !r.Cutover.Switched.IsZero()
 		return slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool {
-			mayBeFenced := switched && len(m.Disks) > 0 && !succeeded(m.Result)
-			return mayBeFenced || describe.HasLeft(groups[m.GroupID])
+			return r.mayBeFenced(m) || (m.Serve && describe.HasLeft(groups[m.GroupID]))
 		})
 	}
 	if p.newest(halfMoved) != nil || p.newest((*runRecord).unfinished) != nil {

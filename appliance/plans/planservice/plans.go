@@ -101,6 +101,11 @@ func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
 		out.Active = &active
 	}
 
+	if p.Temporary { // its move reports the problems, and no alert may outlive it
+		out.Readiness.Problems = nil
+		return out
+	}
+
 	out.CheckProblems = len(out.Readiness.Problems)
 	current := p.currentProblems(s.cluster.CachedStatus(), groups, now)
 	if out.CheckProblems == 0 {

@@ -26,7 +26,7 @@ type Failovers interface {
 	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 	FenceToServe(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 	ServeMoved(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
-	GroupsAt(ctx context.Context, gateway string) ([]string, error)
+	GroupsAt(ctx context.Context, gateway string) ([]string, []api.AttachedHost, error)
 }
 
 // Machines returns the definition of a group's machine at a point.

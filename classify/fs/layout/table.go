@@ -12,6 +12,7 @@ type Table struct {
 	GPT        bool
 	SectorSize int   // bytes; 0 if there is no table
 	BootCode   bool  // the first sector has code for the BIOS
+	Active     bool  // an MBR partition is marked as the one to boot
 	End        int64 // the offset after the last partition, or after a GPT's backup header
 
 	PartitionsEnd int64 // the offset after the last partition
@@ -29,6 +30,7 @@ func ReadTable(r fs.View, size int64) (t Table, err error) {
 	}
 
 	t.BootCode = first[510] == 0x55 && first[511] == 0xaa && slices.Max(first[:440]) != 0
+	t.Active = t.BootCode && slices.Contains([]byte{first[446], first[462], first[478], first[494]}, 0x80)
 	name, parts, err := readPartitions(r, size, func(off, n int64, _ fs.Region) {
 		if off == 0 { // the MBR, or the MBR and the GPT header
 			t.SectorSize = max(int(n/2), 512)

@@ -1,6 +1,7 @@
 package vmservice
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -20,6 +21,10 @@ func (s *Service) applyDefaults() {
 
 	for _, g := range st.GetGroups() {
 		if !describe.HasProtector(g) || describe.Away(g) || s.held(g) == nil || s.adoptions[g.GetName()] != nil {
+			continue
+		}
+		// After a finished move, the node's files are the machine's own disks.
+		if slices.ContainsFunc(g.GetMachine().GetHome().GetDisks(), func(d *rpc.MachineDisk) bool { return d.GetNode() != "" }) {
 			continue
 		}
 		if err := s.protections.FollowDefaultStandby(g.GetName(), defaultStandby(standby, g)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/gateway/group"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/machine/power"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -154,6 +155,25 @@ func (s *Service) endGuard(ctx context.Context, machine string, returned bool) e
 // the autostart flag of its VM.
 func (s *Service) AllowStart(ctx context.Context, machine string) error {
 	return s.locked(func() error { return s.endGuard(ctx, machine, true) })
+}
+
+// Release gives up a machine that has moved for good. It powers the old VM off, which keeps its
+// definition and its disks, calls setAside, and deletes the machine's records.
+func (s *Service) Release(ctx context.Context, machine string, setAside func() error) error {
+	return s.locked(func() error {
+		state := s.keepGuards(ctx)[machine]
+		if g, has := s.guards[machine]; has && !g.Replaced && g.VM.QMP == "" && state.Active() {
+			old := power.Domain{Libvirt: g.VM.Libvirt, UUID: g.VM.UUID}
+			if err := old.OffAfter(ctx, func() error { return nil }); err != nil {
+				return fmt.Errorf("powering the old VM off: %w", err)
+			}
+		}
+
+		if err := setAside(); err != nil {
+			return err
+		}
+		return s.drop(ctx, machine, true)
+	})
 }
 
 // Source returns how to reach the VM that this gateway protects as a machine, or has protected

@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/question"
-	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -161,7 +160,7 @@ func showClones(p *output.Printer, list []api.Clone) {
 		if c.Error != "" {
 			p.Line("  not served: %s", c.Error)
 		} else if !c.Filled && !slices.ContainsFunc(c.Volumes, func(v api.CloneVolume) bool { return v.Attach.NBD+v.Attach.ISCSI != "" }) {
-			p.Line("  no host can attach it yet: %s", workflow.ServeAdvice)
+			p.Line("  no host can attach it yet: restart the node with the setting serve_iscsi, or with serve_nbd if the volume has no secret; the clone is kept")
 		}
 	}
 

@@ -17,9 +17,9 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "cutover [GROUP]",
-		Short: "Move the volumes of a gateway, a group or a plan to the destination",
-		Long: "On a node, GROUP may be the name of a gateway, which stands for all its attached volumes, and the command ends with the\n" +
-			"volumes served at the node's site. On a gateway, it fences the group, and releases its standby disks.",
+		Short: "Move a whole gateway, a group or a plan to the destination",
+		Long: "On a node, GROUP may be the name of a gateway, which stands for all its volumes and machines. The command serves and\n" +
+			"starts them at the node's site. On a gateway, it fences the group, and releases its standby disks.",
 		Args: cobra.MaximumNArgs(1),
 		Example: "  weir migrate cutover gw1\n" +
 			"  weir migrate cutover shop\n" +
@@ -50,7 +50,7 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 		}, showMigration),
 	}
 
-	c.Flags().BoolVar(&yes, "yes", false, "at a gateway: do not ask if hosts are still attached")
+	c.Flags().BoolVar(&yes, "yes", false, "at a node: machines may be stopped; at a gateway: do not ask if hosts are still attached")
 	return c
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// withVolumeMove makes weir migrate cutover move and serve volumes, unless a gateway that is their
+// withVolumeMove makes weir migrate cutover move groups to this site, unless a gateway that is their
 // home answers it.
 func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
 	atGateway := c.RunE
@@ -50,7 +50,9 @@ func withVolumeMove(r *cli.Remote, c *cobra.Command) *cobra.Command {
 		}
 
 		return cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Move, error) {
-			return followMove(c, r, d, calls.CutoverVolumes, name)
+			in := api.MoveRequest{Name: name}
+			in.StopMachines, _ = c.Flags().GetBool("yes") // cutoverCommand declares it
+			return followMove(c, r, d, calls.CutoverVolumes, in)
 		}, showMove)(c, args)
 	}
 	return c
@@ -73,11 +75,11 @@ func statusOfMover(c *cobra.Command, r *cli.Remote) (st api.Status, err error) {
 	return st, err
 }
 
-func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[calls.With[api.MoveRequest], Out], name string) (Out, error) {
+func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[calls.With[api.MoveRequest], Out], in api.MoveRequest) (Out, error) {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
 
-	out, err := client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: api.MoveRequest{Name: name}}, b.Report)
+	out, err := client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: in}, b.Report)
 	if isConnectionLost(err) {
 		return out, api.Advise(fmt.Errorf("%w: the connection to the node was lost before the command had a result", api.ErrUnavailable),
 			"no write is lost; when the node is running again, repeat the command")
@@ -86,7 +88,9 @@ func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote
 }
 
 func showMove(p *output.Printer, m api.Move) {
-	showServed(p, m.Groups)
+	if len(m.Groups) > 0 {
+		showServed(p, m.Groups)
+	}
 	for _, note := range m.Notes {
 		render.Advice(p, "", note)
 	}
@@ -96,30 +100,45 @@ func finishCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "finish GATEWAY",
-		Short: "Make this site the home of the volumes that have moved here from a gateway",
+		Short: "Make this site the home of the volumes and machines that have moved here from a gateway",
 		Args:  cobra.ExactArgs(1),
-		Long: "Run this on a provider node, after a cutover or a failover, when the volumes will not return. The old gateway loses its\n" +
+		Long: "Run this on a provider node, after a cutover or a failover, when the groups will not return. The old gateway loses its\n" +
 			"rights to them, and is revoked if it has nothing else. No data is deleted: the command lists what you can delete there.",
 		Example:           "  weir migrate finish gw1",
 		ValidArgsFunction: cli.Complete(cli.FreeText),
 		Annotations: cli.Properties{
 			Target:         cli.TheNode,
-			AfterInterrupt: "The volumes are still served. To finish the move, repeat the command.",
+			AfterInterrupt: "The volumes and machines are still available. To finish the move, repeat the command.",
 		}.Annotations(),
 	}
 
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.FinishedMove, error) {
-		question := "The volumes of " + args[0] + " will stay at this site, and cannot be failed back. Finish the move?"
-		agreed := yes || (cli.AtTerminal(c) && cli.Confirmed(c, question))
-		if !agreed {
-			return api.FinishedMove{}, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage),
-				"to keep the volumes at this site and give up their failback, add --yes")
+		if !yes {
+			preview, err := followMove(c, r, d, calls.FinishMove, api.MoveRequest{Name: args[0], DryRun: true})
+			if err != nil || len(preview.Groups) == 0 {
+				return preview, err
+			}
+
+			fmt.Fprintln(c.ErrOrStderr(), finishPreview(preview))
+			if !cli.AtTerminal(c) || !cli.Confirmed(c, "Finish the move?") {
+				return api.FinishedMove{}, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage),
+					"to keep the groups at this site and give up their failback, add --yes")
+			}
 		}
-		return followMove(c, r, d, calls.FinishMove, args[0])
+		return followMove(c, r, d, calls.FinishMove, api.MoveRequest{Name: args[0]})
 	}, showFinished)
 
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask; required without a terminal")
 	return c
+}
+
+func finishPreview(m api.FinishedMove) string {
+	lines := []string{"These groups would stay at this site, and could not be failed back:"}
+	for _, g := range m.Groups {
+		lines = append(lines, "  "+g.Former+", as "+g.Name)
+	}
+	lines = append(lines, "Gateway "+m.Gateway+" would power their old VMs off, keep all disks, and be revoked if it has nothing else.")
+	return strings.Join(append(lines, m.Notes...), "\n")
 }
 
 func showFinished(p *output.Printer, done api.FinishedMove) {
@@ -152,7 +171,7 @@ func showLeftovers(p *output.Printer, done api.FinishedMove) {
 	}
 
 	var dirs []string
-	p.Line("These disks and directories on %s are outdated. Delete them, or keep the disks as seeds:", done.Gateway)
+	p.Line(api.KeepOldDisks, done.Gateway)
 	for _, left := range done.Leftovers {
 		p.Row("  volume "+left.Volume, left.Path)
 		dirs = append(dirs, left.Directory)

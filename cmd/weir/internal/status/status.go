@@ -276,7 +276,7 @@ func listVolumes(p *output.Printer, s api.Status) {
 // health has more urgent advice.
 func nextStep(s api.Status) string {
 	switch {
-	case s.Health.Action != "", hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
+	case s.Health.Action != "", s.Retired, hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
 		return ""
 	case len(s.Failbacks) > 0, slices.ContainsFunc(s.Groups, unprotectedSinceCutover):
 		return ""
