@@ -125,7 +125,9 @@ func warnOfBypass(c *cobra.Command, r *cli.Remote, volume string, a api.Access) 
 func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	given := func(name string) bool { return c.Flags().Changed(name) }
 	if given("host") {
-		if a.Unconfirmed { // the upgrade has set them, and they are to be narrowed
+		// Adding a host would leave these volumes open, so the flag narrows them.
+		isEverybody := func(e api.AccessEntry) bool { return strings.HasSuffix(e.Name, "/0") && !e.ReadOnly }
+		if a.Unconfirmed || slices.ContainsFunc(a.Hosts, isEverybody) {
 			a.Hosts, a.Unconfirmed = nil, false
 		}
 		a.Hosts = withEntries(a.Hosts, f.hosts)

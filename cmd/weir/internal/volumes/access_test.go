@@ -33,7 +33,15 @@ func applyFlags(t *testing.T, a *api.Access, stdin string, args ...string) error
 	return f.apply(c, a)
 }
 
-// A flag replaces the rules of its kind and keeps the others. Secrets are read as one line from a
+func TestHostClosesAnOpenVolume(t *testing.T) {
+	a := api.Access{Hosts: []api.AccessEntry{{Name: "0.0.0.0/0"}, {Name: "::/0"}, {Name: "unix"}}}
+	err := applyFlags(t, &a, "", "--host", "10.1.0.5")
+	if want := []api.AccessEntry{{Name: "10.1.0.5"}}; err != nil || !reflect.DeepEqual(a.Hosts, want) {
+		t.Errorf("got the hosts %v (%v), want %v", a.Hosts, err, want)
+	}
+}
+
+// A flag changes the rules of its kind and keeps the others. Secrets are read as one line from a
 // file or standard input.
 func TestAccessFlags(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
