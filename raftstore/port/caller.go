@@ -60,7 +60,7 @@ func (Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInf
 	if !ok {
 		return nil, nil, fmt.Errorf("connection of type %T did not come through the port", conn)
 	}
-	return conn, credentials.TLSInfo{
+	return rpc.WithHeartbeat(conn), credentials.TLSInfo{
 		State:          t.ConnectionState(),
 		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
 	}, nil

@@ -162,7 +162,13 @@ func (c laneCredentials) ClientHandshake(ctx context.Context, host string, socke
 		return nil, nil, dial.Explain(l.addr, err)
 	}
 
-	conn := &laneConn{Conn: below.Above(secure), lane: l, socket: socket, ended: make(chan struct{})}
+	conn := &laneConn{
+		Conn:     below.Above(secure),
+		lane:     l,
+		socket:   socket,
+		loopback: endsHere(socket.LocalAddr(), socket.RemoteAddr()),
+		ended:    make(chan struct{}),
+	}
 	l.conn.Store(conn)
 	go conn.watch()
 
@@ -179,8 +185,9 @@ func (c laneCredentials) Clone() credentials.TransportCredentials {
 // laneConn is the connection of a lane above TLS. It applies the limit, and counts the bytes.
 type laneConn struct {
 	net.Conn
-	lane   *lane
-	socket net.Conn // below TLS
+	lane     *lane
+	socket   net.Conn // below TLS
+	loopback bool     // the socket's other end is on this computer
 
 	quiet   atomic.Int64 // a time.Duration: how long the connection has made no progress
 	closing sync.Once

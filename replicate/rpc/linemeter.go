@@ -101,8 +101,12 @@ func (m *lineMeter) add(current map[*laneConn]*unix.TCPInfo, now time.Time) {
 		acked := info.Bytes_acked - before.Bytes_acked
 		s.acked += acked
 		s.received += info.Bytes_received - before.Bytes_received
-		s.sent += info.Bytes_sent - before.Bytes_sent
-		s.resent += info.Bytes_retrans - before.Bytes_retrans
+
+		// On loopback, TCP sends again when a relay reads slowly. That says nothing about the line.
+		if !conn.loopback {
+			s.sent += info.Bytes_sent - before.Bytes_sent
+			s.resent += info.Bytes_retrans - before.Bytes_retrans
+		}
 
 		const jitter = 2000 // microseconds
 		s.unacked = s.unacked || info.Unacked > 0

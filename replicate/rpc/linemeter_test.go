@@ -75,3 +75,17 @@ func TestUseOfAChangingLine(t *testing.T) {
 		}
 	}
 }
+
+func TestNoLossIsShownOnLoopback(t *testing.T) {
+	s := newSite(t)
+	if err := s.put(s.group(true), 1<<10); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, lane := range s.line.mu.lanes {
+		s.line.meter.add(map[*laneConn]*unix.TCPInfo{lane.conn.Load(): {Bytes_sent: 1000, Bytes_retrans: 250}}, time.Now())
+	}
+	if loss := s.line.Figures().Loss; loss != 0 || len(s.line.meter.samples) != 1 {
+		t.Errorf("a loss of %v in %d samples", loss, len(s.line.meter.samples))
+	}
+}

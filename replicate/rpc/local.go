@@ -27,14 +27,17 @@ func NameCaller(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle gr
 
 // sameComputer reports whether a call's connection has ended at a node on this computer.
 func sameComputer(node *peer.Peer, trailer metadata.MD) bool {
-	own, isTCP := node.LocalAddr.(*net.TCPAddr)
-	other, _ := node.Addr.(*net.TCPAddr)
-	if !isTCP || other == nil {
+	return endsHere(node.LocalAddr, node.Addr) && slices.Contains(trailer.Get(callerKey), node.LocalAddr.String())
+}
+
+// endsHere reports whether the other end of a connection, a node or a relay, is on this computer.
+func endsHere(local, remote net.Addr) bool {
+	own, _ := local.(*net.TCPAddr)
+	other, _ := remote.(*net.TCPAddr)
+	if own == nil || other == nil {
 		return false
 	}
-
-	staysHere := other.IP.IsLoopback() || other.IP.Equal(own.IP)
-	return staysHere && slices.Contains(trailer.Get(callerKey), own.String())
+	return other.IP.IsLoopback() || other.IP.Equal(own.IP)
 }
 
 // unlessLocal is a shared Limit on the way to one node.
