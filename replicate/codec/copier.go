@@ -14,6 +14,7 @@ import (
 type Copier struct {
 	frame frameWriter
 	packs []pack.Pack
+	owner ident.VolumeID // any volume of the group, for pack.Tag
 }
 
 // copierFrameBlocks is the number of blocks from which a frame is closed.
@@ -30,6 +31,7 @@ func NewCopier() *Copier {
 // volume to change from the leaves before to after. Either all or none of after are 0. The calls
 // for a volume must be consecutive and in address order.
 func (c *Copier) Add(to, from ident.VolumeID, off, n int64, before, after []leaf.Leaf) {
+	c.owner = to
 	w := &c.frame
 	if after[0] == 0 {
 		w.begin(passData, to, 0, blockCeil(n))
@@ -75,6 +77,7 @@ func (c *Copier) closeFrame() {
 func (c *Copier) Packs() []pack.Pack {
 	c.closeFrame()
 	for i := range c.packs {
+		pack.Tag(c.packs[i].Bytes, c.owner)
 		c.packs[i].Ref = refOf(c.packs[i].Bytes)
 	}
 	return c.packs

@@ -234,7 +234,7 @@ func (c *collector) putSmall() error {
 	if c.small = (pack.Pack{}); len(p.Bytes) == 0 {
 		return nil
 	}
-	p.Ref = refOf(p.Bytes)
+	p.Ref = c.finishPack(p.Bytes)
 	return c.emit(p)
 }
 

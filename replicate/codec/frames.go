@@ -103,10 +103,16 @@ func (j *job) closePack(b []byte) {
 	}
 	p := pack.Pack{Bytes: bytes.Clone(b), Lent: j.dedup.closePack()}
 	if len(b) >= j.sizes.least {
-		p.Ref = refOf(b)
+		p.Ref = j.finishPack(p.Bytes)
 		j.addCost(&j.summary, j.largest, pack.HeaderBytes)
 	}
 	j.packs = append(j.packs, p)
+}
+
+// finishPack tags a complete wire pack with the group's first volume, and returns its name.
+func (ep *epoch) finishPack(b []byte) pack.Ref {
+	pack.Tag(b, ep.volumes[0])
+	return refOf(b)
 }
 
 func refOf(b []byte) pack.Ref { return pack.Ref{ID: pack.Sum(b), Size: uint32(len(b))} }
