@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/target/stall"
 )
 
@@ -154,6 +156,7 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 }
 
 type sendResult struct {
+	name string // of the replica
 	ack  meta.Ack
 	disk time.Duration // time that the replica's disk took
 	err  error
@@ -178,12 +181,12 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 			if err == nil {
 				s.acks.add(r.ID, meta.Ack{Node: to.ID, Freed: freed})
 			}
-			results <- sendResult{meta.Ack{Node: to.ID, Freed: freed}, disk, err}
+			results <- sendResult{to.Name, meta.Ack{Node: to.ID, Freed: freed}, disk, err}
 		}()
 	}
 
 	var acks ackList
-	var errs []error
+	var failures []sendResult
 	var last time.Duration  // disk time of the replica that answered last
 	var have, failed uint64 // sets of replicas
 	for range p {
@@ -193,7 +196,7 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 				acks, last, have = append(acks, o.ack), o.disk, have|p.Bit(o.ack.Node)
 			} else {
 				failed |= p.Bit(o.ack.Node)
-				errs = append(errs, fmt.Errorf("%s: %w", o.ack.Node, o.err))
+				failures = append(failures, o)
 			}
 		case <-ctx.Done():
 			return nil, rpc.ServerTiming{}, ctx.Err()
@@ -207,7 +210,7 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 		}
 	}
 
-	return nil, rpc.ServerTiming{}, quorumError(errs)
+	return nil, rpc.ServerTiming{}, quorumError(failures)
 }
 
 // splitWait divides the time of a transfer between the disk of the slowest replica in the quorum
@@ -219,14 +222,21 @@ func splitWait(took, disk time.Duration) rpc.ServerTiming {
 
 // quorumError explains why no quorum was reached. A full replica, an exceeded quota, a stale term
 // and a corrupt pack must reach the gateway as such, and not look like unreachable replicas.
-func quorumError(errs []error) error {
+func quorumError(failures []sendResult) error {
+	var errs []error
+	var causes []string
+	for _, f := range failures {
+		errs = append(errs, fmt.Errorf("%s: %w", f.ack.Node, f.err))
+		causes = append(causes, fmt.Sprintf("node %s: %s", f.name, rpc.Cause(f.err)))
+	}
+
 	err := errors.Join(errs...)
-	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
+	for _, kind := range []error{errkind.Full, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
 		if errors.Is(err, kind) {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
+	return fmt.Errorf("%w: %s", rpc.ErrNoQuorum, strings.Join(causes, "; "))
 }
 
 // send stores a pack on one replica, and returns the time that the replica's disk took. ctx cancels

@@ -2,8 +2,6 @@ package commit
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -12,12 +10,10 @@ import (
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/errkind"
 )
 
-// checkSpace returns the error with which PutPack would refuse a pack because replicas are full or
-// at the group's quota. A gateway thus learns of the refusal without sending the pack.
+// checkSpace returns the error with which PutPack would refuse a pack because replicas are full, at
+// the group's quota, or unreachable. A gateway thus learns of the refusal without sending the pack.
 func (s *PackService) checkSpace(ctx context.Context, group ident.GroupID, replicas meta.Replicas, ref pack.Ref) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -25,27 +21,29 @@ func (s *PackService) checkSpace(ctx context.Context, group ident.GroupID, repli
 	results := make(chan sendResult, len(replicas))
 	for _, node := range replicas {
 		s.wg.Go(func() {
-			results <- sendResult{ack: meta.Ack{Node: node.ID}, err: s.checkSpaceAt(ctx, node, group, ref)}
+			results <- sendResult{name: node.Name, ack: meta.Ack{Node: node.ID}, err: s.checkSpaceAt(ctx, node, group, ref)}
 		})
 	}
 
-	var accepting uint64 // a set of replicas
-	var refusals []error
+	var accepting, failed uint64 // sets of replicas
+	var failures []sendResult
 	for range replicas {
-		result := <-results
-		switch {
-		case result.err == nil:
+		if result := <-results; result.err == nil {
 			accepting |= replicas.Bit(result.ack.Node)
-		case errors.Is(result.err, errkind.Full), errors.Is(result.err, rpc.ErrQuota):
-			refusals = append(refusals, fmt.Errorf("%s: %w", result.ack.Node, result.err))
+		} else {
+			failed |= replicas.Bit(result.ack.Node)
+			failures = append(failures, result)
 		}
 
 		if replicas.IsQuorum(accepting) {
 			return nil
 		}
+		if !replicas.IsQuorum(^failed) {
+			break
+		}
 	}
 
-	return errors.Join(refusals...)
+	return quorumError(failures)
 }
 
 func (s *PackService) checkSpaceAt(ctx context.Context, node meta.Node, group ident.GroupID, ref pack.Ref) error {
