@@ -1,7 +1,12 @@
 package raftstore
 
 import (
+	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -79,4 +84,34 @@ func TestUnchangedVolumesAreLeftOut(t *testing.T) {
 
 	n = c.start("n1")
 	commit(2+commits, false)
+}
+
+// A gateway learns that a pack would find no quorum without sending it.
+func TestQuestionForAPackNeedsAQuorum(t *testing.T) {
+	c := startCluster(t, 3)
+	g := c.gateway()
+	g.mustOpen()
+
+	p := randomPack(100)
+	ask := func() error {
+		_, err := rpc.NewProviderClient(g.cl).HavePacks(rpc.ForUpload(g.ctx(), new(atomic.Int64)), &rpc.HavePacksRequest{
+			Group: g.group.UUID[:],
+			Term:  g.term,
+			Packs: []*rpc.PackRef{{Id: p.ID[:], Size: p.Size}},
+		})
+		return err
+	}
+
+	followers := slices.DeleteFunc(slices.Collect(maps.Keys(c.nodes)), func(n string) bool { return n == c.leader() })
+	c.stop(followers[0])
+	if err := ask(); err != nil {
+		t.Errorf("with two of three replicas: %v", err)
+	}
+
+	c.stop(followers[1])
+	err := ask()
+	wantErr(t, err, rpc.ErrNoQuorum)
+	if text := fmt.Sprint(err); !strings.Contains(text, "node "+followers[0]) || strings.Contains(text, "rpc error") {
+		t.Errorf("the refusal says %q", text)
+	}
 }

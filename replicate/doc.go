@@ -17,6 +17,7 @@
 //	pacer         chooses the packaging effort, from a budget of processor time and the speed of the link
 //	outbox        uploads the packs of one epoch
 //	resumeLog     saves the progress of that upload, so that it continues after a restart
+//	resendMeter   counts the bytes that had to be sent again
 //	volumeDedup   deduplicates against blocks that the provider already stores
 //	indexer       adds existing volume content to the encoder's index
 //	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers

@@ -3,12 +3,14 @@ package replicate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/stages"
 )
 
 // askFirstFor is how long all groups ask before they upload, after a node was found full. A refused
@@ -35,18 +37,18 @@ func spaceQueryFor(to Provider, group ident.GroupID, term uint64, p pack.Ref) sp
 	}
 }
 
-// check asks before an upload, if resuming is set or a node was full recently. It fails only for
-// lack of space, because the upload reports any other lasting error.
+// check asks before an upload, if resuming is set or a node was full recently. It fails only with a
+// refusal, because the upload reports any other lasting error.
 //
-// A pack counts as stored only if resuming is set. After rpc.ErrMissing it is not, and every pack
-// must be sent again, whatever the nodes answer.
+// A pack counts as stored only if resuming is set. After a repeated rpc.ErrMissing it is not, and
+// every pack must be sent again, whatever the nodes answer.
 func (g *fullNodeGuard) check(ctx context.Context, resuming bool, ask spaceQuery) (stored bool, _ error) {
 	if recently, _ := g.state(); !resuming && !recently {
 		return false, nil
 	}
 
 	stored, err := ask(ctx)
-	if lacksSpace(err) {
+	if isRefusal(err) {
 		g.note(err, false)
 		return false, err
 	}
@@ -61,7 +63,7 @@ func (g *fullNodeGuard) upload(ctx context.Context, ask spaceQuery, send func(co
 	asked := make(chan struct{})
 	stop := context.AfterFunc(refusal, func() {
 		defer close(asked)
-		if _, err := ask(ctx); lacksSpace(err) {
+		if _, err := ask(ctx); isRefusal(err) {
 			cancel(err)
 		}
 	})
@@ -72,7 +74,7 @@ func (g *fullNodeGuard) upload(ctx context.Context, ask spaceQuery, send func(co
 		<-asked
 	}
 
-	if cause := context.Cause(ctx); err != nil && lacksSpace(cause) {
+	if cause := context.Cause(ctx); err != nil && isRefusal(cause) {
 		return cause
 	}
 	g.note(err, true)
@@ -90,8 +92,8 @@ func (g *fullNodeGuard) state() (recently bool, refusal context.Context) {
 	return time.Since(g.refusedAt) < askFirstFor, g.next
 }
 
-// note records the answer to an upload, or to the question before one. A quota concerns only its
-// own group.
+// note records the answer to an upload, or to the question before one. A quota or a missing quorum
+// concerns only its own group.
 func (g *fullNodeGuard) note(err error, uploaded bool) {
 	if !errors.Is(err, rpc.ErrFull) {
 		return
@@ -107,5 +109,28 @@ func (g *fullNodeGuard) note(err error, uploaded bool) {
 	}
 }
 
-// lacksSpace reports whether err means that the provider stores no more data of the group.
-func lacksSpace(err error) bool { return errors.Is(err, rpc.ErrFull) || errors.Is(err, rpc.ErrQuota) }
+// isRefusal reports whether err means that the provider stores no more data of the group at present.
+func isRefusal(err error) bool {
+	return errors.Is(err, rpc.ErrFull) || errors.Is(err, rpc.ErrQuota) || errors.Is(err, rpc.ErrNoQuorum)
+}
+
+// awaitQuorum waits until enough of the group's replicas are reachable, if the lack of them has
+// ended the last session. Until then the group packages nothing, and holds no buffers of the Pool.
+func (s *Shipper) awaitQuorum(ctx context.Context, term uint64) error {
+	s.mu.Lock()
+	refused := s.mu.status.Refused
+	s.mu.Unlock()
+	if !errors.Is(refused, rpc.ErrNoQuorum) {
+		return nil
+	}
+
+	// No replica has this pack. The question is not part of an upload, so the client repeats it.
+	ask := spaceQueryFor(s.opt.Provider, s.opt.Group.ID(), term, pack.Ref{ID: pack.Sum(nil), Size: 1})
+	s.stages.Enter(stages.Quorum)
+	if _, err := ask(ctx); err != nil {
+		return fmt.Errorf("waiting for the group's replicas: %w", err)
+	}
+
+	s.setRefused(nil)
+	return nil
+}

@@ -30,6 +30,6 @@ func (s *share) setImportant(important bool) {
 	}
 }
 
-// Important reports whether the epoch that is being sent overtakes the bulk data of the Pool's other
-// groups. It is safe for concurrent use.
-func (s *Shipper) Important() bool { return s.share.link.Favoured() }
+// Priority returns the group's weight, and whether the epoch that is being sent overtakes the bulk
+// data of the Pool's other groups. It is safe for concurrent use.
+func (s *Shipper) Priority() fair.Priority { return s.share.link.Priority() }

@@ -111,7 +111,7 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 	}
 
 	s.turn.queue = new(turnQueue) // the copies do not take turns, so that they compete like the bulk writes of hosts
-	traffic.SetImportance(s.Important)
+	traffic.SetPriority(s.Priority)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(b.Context()) })
 

@@ -74,7 +74,7 @@ func (u *uploader) run(ctx context.Context, pool *Pool, order *fair.Link, packBy
 		true:  order.Wrap(&u.socket, true, s.share.limited),
 		false: order.Wrap(&u.socket, false, s.share.limited),
 	}
-	u.conn = func() net.Conn { return conns[s.Important()] }
+	u.conn = func() net.Conn { return conns[s.Priority().Favoured] }
 
 	piece := func(out *outbox, size uint32) error {
 		free, err := s.share.buffers.Take(ctx, int64(size), false)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/weirstor/weir/replicate/fair"
 )
 
 const (
@@ -47,7 +49,7 @@ func newIndexBudget(bytes int64, now func() time.Time) *indexBudget {
 func (b *indexBudget) claim() *indexClaim {
 	// Leave some headroom: an index uses a little more memory than its table, whose size is a power
 	// of two.
-	return &indexClaim{budget: b, drop: make(chan struct{}, 1), weight: weightDefault, limit: b.bytes / 8 * 7}
+	return &indexClaim{budget: b, drop: make(chan struct{}, 1), weight: fair.DefaultWeight, limit: b.bytes / 8 * 7}
 }
 
 func (c *indexClaim) setWeight(weight int) {

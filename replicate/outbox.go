@@ -24,7 +24,8 @@ type outbox struct {
 	stored   func(pack.ID) // is called for each pack that the provider has; may be nil
 	dedup    *epochDedup   // nil: no deduplication
 	held     []pack.Pack   // the pack that is held back, at most one
-	begun    bool          // an upload has started
+	queued   int64         // bytes of the packs whose uploads have started
+	end      ident.Seq     // of the epoch
 	resuming bool          // an earlier session has ended, so ask whether the provider has or would refuse each pack
 
 	share        *share
@@ -39,22 +40,28 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 
 	transfer := func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		if len(p.Lent) > 0 {
-			if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
-				for _, l := range p.Lent {
-					skipped := int64(l.Blocks) * pack.DedupBlockBytes
-					m.PackSkipped(skipped)
-					o.deduplicated.Add(skipped)
-				}
+			err := dedup.lender.PutBorrowed(ctx, group, term, on, p)
+			if err == nil {
+				skipped := int64(p.Size) - linkBytesOf(p)
+				m.PackSkipped(skipped)
+				o.deduplicated.Add(skipped)
+				s.resends.packSent(o.end, p.ID, linkBytesOf(p))
+			}
+			if err == nil || isRefusal(err) || ctx.Err() != nil {
 				return err
-			} // deduplication failed, so fall back to sending the whole pack
-		}
+			}
+		} // if deduplication has failed, the whole pack is sent
 
 		m.PackQueued(int64(p.Size))
-		return to.PutPack(ctx, group, term, p)
+		if err := to.PutPack(ctx, group, term, p); err != nil {
+			return err
+		}
+		s.resends.packSent(o.end, p.ID, int64(p.Size))
+		return nil
 	}
 
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
-		return timed(ctx, m, func(ctx context.Context) error {
+		return timed(s.resends.forUpload(ctx), m, func(ctx context.Context) error {
 			ask := spaceQueryFor(to, group, term, p.Ref)
 			stored, err := s.pool.full.check(ctx, o.resuming, ask)
 			if err != nil {
@@ -79,7 +86,7 @@ func (o *outbox) put(p pack.Pack) error {
 		return context.Cause(o.ctx)
 	}
 
-	if !o.begun && len(o.held) == 0 && p.Size <= inlineBytesMax && len(p.Lent) == 0 {
+	if o.queued == 0 && len(o.held) == 0 && p.Size <= inlineBytesMax && len(p.Lent) == 0 {
 		o.held = append(o.held, p)
 		return nil
 	}
@@ -96,12 +103,12 @@ func (o *outbox) put(p pack.Pack) error {
 		if o.inFlight.Acquire(o.ctx, int64(k.Size)) != nil {
 			return context.Cause(o.ctx)
 		}
-		end, err := o.share.send(o.ctx, int64(k.Size), !o.begun)
+		end, err := o.share.send(o.ctx, int64(k.Size), o.queued)
 		if err != nil {
 			return context.Cause(o.ctx)
 		}
 
-		o.begun = true
+		o.queued += int64(k.Size)
 		inOrder := rpc.WithTicket(o.ctx)
 		o.puts.Go(func() error {
 			defer o.inFlight.Release(int64(k.Size))
@@ -124,4 +131,13 @@ func (o *outbox) wait() ([]pack.Pack, error) {
 		return nil, err
 	}
 	return o.held, nil
+}
+
+// linkBytesOf returns the size of p without the blocks that are sent only as references.
+func linkBytesOf(p pack.Pack) int64 {
+	bytes := int64(p.Size)
+	for _, lent := range p.Lent {
+		bytes -= int64(lent.Blocks) * pack.DedupBlockBytes
+	}
+	return bytes
 }

@@ -17,9 +17,8 @@ type PoolOptions struct {
 }
 
 const (
-	poolBytesMin  = 4 * codec.PieceMemory
-	weightDefault = 100
-	putsMin       = 4
+	poolBytesMin = 4 * codec.PieceMemory
+	putsMin      = 4
 
 	checksPerSecond = 10              // rate of idle-session checks over all groups, unless checkEveryMax requires more
 	checkEveryMax   = 9 * time.Second // a node pings a connection after 10 s of silence, which costs about as much as a check
@@ -30,7 +29,7 @@ const (
 type Pool struct {
 	buffers *fair.Queue // one slot is the memory for one piece
 	workers *fair.Queue // one slot is one CPU
-	link    *fair.Queue // one slot is pack.MaxBytes in flight, or the first pack of an epoch
+	link    *fair.Queue // one slot is pack.MaxBytes in flight; the Line decides their order
 	width   int         // maximum number of concurrent pieces of one group
 	puts    int         // the bytes in flight as a number of the largest packs, for one group as for all
 	indexes *indexBudget

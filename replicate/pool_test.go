@@ -110,6 +110,42 @@ func TestPacksInFlightAreCountedInBytes(t *testing.T) {
 	}
 }
 
+// Backlogs hold all buffers and all link slots. A little data needs none of them to come free.
+func TestLittleDataDoesNotWaitForThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+
+		pool := NewPool(PoolOptions{})
+		send := func(pieceBytes int64, packs int) {
+			share := newShare(Options{Pool: pool}, stages.NewMeter(time.Now))
+			if _, err := share.Start(ctx, pieceBytes, func() {}); err != nil {
+				return
+			}
+			out := newOutbox(ctx, &sender{stuck: true}, ident.GroupID{}, 1, nil, share)
+			for range packs {
+				_ = out.put(pack.Pack{Ref: pack.Ref{Size: 1 << 20}}) // fails only at the end of the test
+			}
+		}
+
+		for range pool.width + 2 {
+			go send(16<<20, 1000)
+		}
+		synctest.Wait()
+
+		var queued atomic.Bool
+		go func() {
+			send(3<<20, 3)
+			queued.Store(true)
+		}()
+		synctest.Wait()
+
+		if !queued.Load() {
+			t.Error("3 MiB have not reached the line")
+		}
+	})
+}
+
 func TestPacksAreLargeOnlyIfTheEpochIsSentSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var carried int64 = 1 << 30

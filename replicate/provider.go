@@ -16,7 +16,8 @@ import (
 )
 
 // Provider is the Shipper's interface to the provider cluster. Every call is idempotent, and blocks
-// until it is answered or ctx ends. The errors are defined in replicate/rpc.
+// until it is answered or ctx ends. The errors are defined in replicate/rpc. A call waits for a
+// quorum, unless ctx is from rpc.ForUpload.
 type Provider interface {
 	// OpenSession opens a session for the group under the next session term.
 	OpenSession(ctx context.Context, r SessionRequest) (Session, error)
@@ -27,7 +28,7 @@ type Provider interface {
 
 	// StoredPacks returns how many of the packs, counted from the first, a quorum of the group's
 	// replicas has on stable storage already. For a single pack that is missing, it returns
-	// rpc.ErrFull or rpc.ErrQuota if PutPack would.
+	// rpc.ErrFull, rpc.ErrQuota or rpc.ErrNoQuorum if PutPack would.
 	StoredPacks(ctx context.Context, group ident.GroupID, term uint64, packs ...pack.Ref) (int, error)
 
 	// CheckSession returns nil if term is the group's current session term, and rpc.ErrStaleTerm if

@@ -42,6 +42,7 @@ func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger interce
 		commit: c,
 	}
 
+	k.out.end = h.epoch.End()
 	h.packing, h.accept = k, func() {}
 	s.stages.Begin(0, 0, s.opt.Carried)
 	for _, p := range copier.Packs() {

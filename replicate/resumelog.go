@@ -67,7 +67,7 @@ func (l *resumeLog) Earlier(ctx context.Context) (codec.Layout, []codec.Mark, er
 
 	// A refusal of the earlier pack does not end this attempt, which may make a smaller one.
 	stored, err := opt.Provider.StoredPacks(ctx, opt.Group.ID(), l.term, refs...)
-	if err != nil && !lacksSpace(err) {
+	if err != nil && !isRefusal(err) {
 		return codec.Layout{}, nil, fmt.Errorf("asking for the packs of an interrupted upload: %w", err)
 	}
 	return start.Layout, marks[:stored], nil

@@ -43,7 +43,7 @@ func (l *countingLink) Commit(ctx context.Context, term uint64, c *chain.Commit,
 }
 
 // startOn starts a shipper that sends small packs, and saves its progress after each.
-func (r *rig) startOn(link *countingLink, sensitivity codec.Sensitivity) {
+func (r *rig) startOn(link Provider, sensitivity codec.Sensitivity) {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop, r.done = cancel, make(chan error, 1)
 	r.ship = NewShipper(Options{

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// smallPieceBytes is the size up to which a piece does not queue behind another group's long
-	// piece, because a flush may be waiting for it.
-	smallPieceBytes = 1 << 20
+	// briefBytes is the size up to which a piece, or the start of an epoch's packs, does not queue
+	// behind the backlog of another group, because a flush may be waiting for it.
+	briefBytes = 4 << 20
 
 	// stallTime is how long a group keeps its link slots while it neither sends nor queues.
 	stallTime = time.Second
@@ -34,6 +34,7 @@ type share struct {
 	linkBytes func() int64 // nil: not known
 	stages    *stages.Meter
 	transit   transit
+	resends   resendMeter
 }
 
 var _ codec.WorkerPool = (*share)(nil)
@@ -64,7 +65,7 @@ func newShare(opt Options, m *stages.Meter) *share {
 
 // SetWeight changes Options.Weight. Safe for concurrent use.
 func (s *Shipper) SetWeight(weight int) {
-	weight = cmp.Or(weight, weightDefault)
+	weight = cmp.Or(weight, fair.DefaultWeight)
 	for _, f := range s.share.all() {
 		f.SetWeight(weight)
 	}
@@ -79,7 +80,7 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 	if s.pool.link.HasWaiters() { // buffers are then held up by the link, so count the wait as link time
 		defer s.stages.Await()()
 	}
-	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= smallPieceBytes); err != nil {
+	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= briefBytes); err != nil {
 		return nil, err
 	}
 
@@ -95,7 +96,7 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 // AcquireCPU implements codec.WorkerPool. The group is charged for the CPU time that the turn uses.
 func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 	rest := s.stages.Work()
-	end, err := s.workers.Take(ctx, 0, bytes <= smallPieceBytes)
+	end, err := s.workers.Take(ctx, 0, bytes <= briefBytes)
 	if err != nil {
 		rest()
 		return nil, err
@@ -114,13 +115,13 @@ func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 }
 
 // send waits for a link slot for one pack. The caller must call end once the upload is answered.
-// The first pack of an epoch, usually the only one, is queued as brief.
-func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), err error) {
+// before is the size of the epoch's earlier packs.
+func (s *share) send(ctx context.Context, bytes, before int64) (end func(), err error) {
 	if s.limited() {
 		return func() {}, nil
 	}
 
-	leave, err := s.link.Take(ctx, bytes, first)
+	leave, err := s.link.Take(ctx, bytes, before < briefBytes)
 	if err != nil || s.linkBytes == nil {
 		return leave, err
 	}
@@ -135,7 +136,7 @@ func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), 
 }
 
 // waitForLink blocks until the upload is answered or is no longer waiting for the link, for example
-// because the group's nodes lack a quorum.
+// because a node's disk hangs.
 func (s *share) waitForLink(answered <-chan struct{}) {
 	for before := s.linkBytes(); ; {
 		select {

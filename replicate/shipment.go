@@ -35,6 +35,8 @@ type shipment struct {
 	delta   bool        // the commit has only the writes of the epoch, and builds on the gateway's previous point
 	accept  func()      // notifies the encoder of the commit
 
+	lackedPacks bool // the provider has answered a commit with rpc.ErrMissing
+
 	encodings    map[ident.VolumeID]codec.EncodingCounts
 	scrambled    map[ident.VolumeID]uint64 // bytes
 	deduplicated int64                     // bytes of its packs that were sent only as references
@@ -182,6 +184,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	}
 
 	h.volumes = volumes
+	k.out.end = h.epoch.End()
 	k.out.resuming, h.packing, h.accept = s.resuming, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
@@ -263,9 +266,13 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 
 	if errors.Is(err, rpc.ErrMissing) {
 		// The commit certainly did not happen. Rebuild the packs. They may differ, so the intent to
-		// commit is recorded again too.
+		// commit is recorded again too. Only the packs that the nodes lack are sent, unless relying
+		// on their answers has already failed for this epoch.
+		s.opt.Logger.Warn("the nodes lack packs of a commit; they are sent again", "group", s.opt.GroupName, "err", err)
 		s.dropAhead()
-		h.commit, h.inline, s.resuming = nil, nil, false
+		s.resuming = !h.lackedPacks
+		h.lackedPacks = true
+		h.commit, h.inline = nil, nil
 		return s.prepare(ctx, term)
 	}
 
@@ -275,27 +282,24 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	return s.committed(number)
 }
 
-// checkedBytesMin is the size below which sending a pack costs hardly more than asking for it.
-const checkedBytesMin = 4 << 10
-
 // inlineQuery returns the query for the pack that goes with the current commit, or nil if there is
 // none that is worth asking for.
 func (s *Shipper) inlineQuery(term uint64) spaceQuery {
 	inline := s.current.inline
-	if len(inline) == 0 || inline[0].Size < checkedBytesMin {
+	if len(inline) == 0 || inline[0].Size < rpc.AskFirstBytes {
 		return nil
 	}
 	return spaceQueryFor(s.opt.Provider, s.opt.Group.ID(), term, inline[0].Ref)
 }
 
-// checkInline returns an error if the provider lacks the space for the pack that goes with the
+// checkInline returns an error if the provider would refuse the pack that goes with the
 // current commit. Each session would otherwise send that pack again.
 func (s *Shipper) checkInline(ctx context.Context, term uint64) error {
 	ask := s.inlineQuery(term)
 	if ask == nil {
 		return nil
 	}
-	if _, err := s.opt.Pool.full.check(ctx, s.resuming, ask); err != nil {
+	if _, err := s.opt.Pool.full.check(s.share.resends.forUpload(ctx), s.resuming, ask); err != nil {
 		return fmt.Errorf("commit of %s: %w", s.current.point, err)
 	}
 	return nil
@@ -309,7 +313,7 @@ func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint6
 	}
 
 	ctx = context.WithValue(ctx, firstWriteKey{}, s.current.epoch.FirstWrite())
-	err = timed(ctx, s.stages, func(ctx context.Context) error {
+	err = timed(s.share.resends.forUpload(ctx), s.stages, func(ctx context.Context) error {
 		if ask := s.inlineQuery(term); ask != nil {
 			return s.opt.Pool.full.upload(ctx, ask, send)
 		}
@@ -335,6 +339,10 @@ func (s *Shipper) committed(number uint64) error {
 	s.pacer.committed(h.effort, measured)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)
+	}
+
+	if bytes := s.share.resends.committed(h.commit); bytes > 0 {
+		s.opt.Logger.Info("data was sent again for a recovery point", "group", s.opt.GroupName, "point", number, "bytes", bytes)
 	}
 
 	s.converter.committed(h.epoch, h.delta)

@@ -263,6 +263,7 @@ func (s *Shipper) Status() Status {
 	status.Encodings = s.mu.shown.Encodings
 	status.Scrambled = s.mu.shown.Scrambled
 	status.ConversionWaits = s.converter.obstacle()
+	status.ResentBytes = uint64(s.share.resends.total.Load())
 	return status
 }
 
@@ -369,9 +370,12 @@ func (s *Shipper) prepareRetry(err error) {
 	s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "err", err)
 	s.noteDamage(err)
 
-	// The details of a full disk are for the log. The cluster's status names the node and its space.
-	if errors.Is(err, rpc.ErrFull) && !errors.Is(err, rpc.ErrAtLimit) {
+	// The details of these refusals are for the log. The cluster's status names the nodes.
+	switch {
+	case errors.Is(err, rpc.ErrFull) && !errors.Is(err, rpc.ErrAtLimit):
 		err = rpc.ErrFull
+	case errors.Is(err, rpc.ErrNoQuorum):
+		err = rpc.ErrNoQuorum
 	}
 	s.refused(err)
 	s.setState(Connecting, err)
@@ -496,6 +500,9 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 
 // shipCurrent commits the current epoch. It reuses a commit that an earlier attempt has prepared.
 func (s *Shipper) shipCurrent(ctx context.Context, term uint64) error {
+	if err := s.awaitQuorum(ctx, term); err != nil {
+		return err
+	}
 	if s.current.commit == nil {
 		if err := s.prepare(ctx, term); err != nil {
 			return err

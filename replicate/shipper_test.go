@@ -587,6 +587,7 @@ func TestCommittedAllTheSame(t *testing.T) {
 		switch {
 		case call == "commit" && after && !told:
 			told = true
+			clear(r.store.packs)
 			return rpc.ErrMissing
 		case call == "put" && told && !broken:
 			broken = true

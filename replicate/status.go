@@ -34,6 +34,9 @@ type Status struct {
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits, without the deduplicated blocks
 	DataBytes  uint64          `json:"data_bytes"`  // of these commits; see committedData
 
+	// ResentBytes is what this process has sent in vain; see resendMeter.
+	ResentBytes uint64 `json:"resent_bytes"`
+
 	// ConversionWaits is why the conversion to keyed leaves does not continue at present, or nil.
 	ConversionWaits error `json:"-"`
 

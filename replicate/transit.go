@@ -78,10 +78,7 @@ func (t *transit) carriedBytes() int64 {
 
 // packMade records a pack, and the fraction of the epoch that is now packaged.
 func (e *epochTransit) packMade(p pack.Pack, packaged float64) {
-	made := packTransit{epoch: e, id: p.ID, linkBytes: int64(p.Size)}
-	for _, lent := range p.Lent {
-		made.linkBytes -= int64(lent.Blocks) * pack.DedupBlockBytes
-	}
+	made := packTransit{epoch: e, id: p.ID, linkBytes: linkBytesOf(p)}
 
 	t := e.transit
 	t.mu.Lock()

@@ -174,4 +174,5 @@ type Wire struct {
 	Epochs        uint64 `json:"epochs" doc:"epochs committed since the start"`
 
 	CommittedBytes uint64 `json:"committed_bytes,omitempty" doc:"data for which pack_bytes were sent, without discards and zeroing"`
+	ResentBytes    uint64 `json:"resent_bytes,omitempty" doc:"part of sent_bytes that was lost or refused, and had to be sent again"`
 }

@@ -1,5 +1,6 @@
 // Package fair shares a limited resource among groups by weight. It schedules the packaging
-// workers, their buffers and the link.
+// workers, their buffers, and the memory for packs that wait for the link. Package rpc orders those
+// packs on the link, by each group's Priority.
 //
 // The algorithm is start-time fair queueing. A turn is the use of one slot of the resource. Each
 // group has a virtual clock, which a turn advances by its cost divided by the group's weight. The

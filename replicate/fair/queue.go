@@ -9,6 +9,15 @@ import (
 // importantGain is the factor by which importance raises the weight of a group.
 const importantGain = 32
 
+// DefaultWeight is the weight of a group that was given none.
+const DefaultWeight = 100
+
+// Priority is the standing of a group among those that share a resource.
+type Priority struct {
+	Weight   float64
+	Favoured bool // the group's work goes before bulk data
+}
+
 // Queue grants a fixed number of concurrent turns. It is safe for concurrent use.
 type Queue struct {
 	turns, spare, reserve int
@@ -46,7 +55,7 @@ func NewQueue(turns, spare, reserve int) *Queue {
 	return &Queue{turns: turns, spare: spare, reserve: reserve}
 }
 
-// Divide makes long work that costs less than turnCost take only that part of a turn, so that the
+// Divide makes work that costs less than turnCost take only that part of a turn, so that the
 // Queue bounds the total cost instead of the number. It returns q, which must not be in use yet.
 func (q *Queue) Divide(turnCost int64) *Queue {
 	q.turnCost = turnCost
@@ -77,11 +86,11 @@ func (s *Share) SetImportant(important bool) {
 	s.important = important
 }
 
-// Favoured reports whether the group's work goes before bulk data at present.
-func (s *Share) Favoured() bool {
+// Priority returns the group's present priority.
+func (s *Share) Priority() Priority {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	return s.favouredLocked(s.queue.bulkWeightLocked())
+	return Priority{Weight: s.weight, Favoured: s.favouredLocked(s.queue.bulkWeightLocked())}
 }
 
 // Charge adds a cost that was not yet known when the turn was taken.
@@ -120,7 +129,7 @@ func (q *Queue) bulkWeightLocked() (weight float64) {
 // errors are those of ctx.
 func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), err error) {
 	q, w := s.queue, &waiter{share: s, cost: cost, brief: brief, part: 1, granted: make(chan struct{})}
-	if !brief && cost < q.turnCost {
+	if cost < q.turnCost {
 		w.part = float64(cost) / float64(q.turnCost)
 	}
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/replicate/fair"
 )
 
 const (
@@ -25,6 +27,10 @@ const (
 	admissionWindow   = time.Second
 	admissionBytesMin = 64 << 10
 
+	// A group that has used less than its share may go before the others for idleCredit of virtual
+	// time, which is 4 MiB at the default weight. A little data thus passes any number of backlogs.
+	idleCredit = 4 << 20 / float64(fair.DefaultWeight)
+
 	// About as many bytes of headers go with a request and with a reply.
 	requestHeaderBytes = 64
 	replyHeaderBytes   = 128
@@ -35,9 +41,9 @@ var tickets atomic.Uint64
 
 type ticketKey struct{}
 
-// WithTicket returns a context whose calls take the present place in the order of requests, although
-// they begin later or are repeated. The packs of an epoch thus cross the line in order, which lets
-// an interrupted upload keep them.
+// WithTicket returns a context whose calls take the present place among the requests of their
+// group, although they begin later or are repeated. The packs of an epoch thus cross the line in
+// order, which lets an interrupted upload keep them.
 func WithTicket(ctx context.Context) context.Context {
 	return context.WithValue(ctx, ticketKey{}, tickets.Add(1))
 }
@@ -50,13 +56,22 @@ func ticketOf(ctx context.Context) uint64 {
 	return tickets.Add(1)
 }
 
-// admission orders the requests of a lane, and divides the lane's bytes among their Traffics.
+// admission decides which request a lane sends next, and divides the lane's bytes among the Traffics.
 //
 // HTTP/2 interleaves all requests that it has, so they would all finish at the end, and a broken
-// connection would lose them all. Admitting them in order of arrival, and only as the measured rate
-// requires, leaves one request of each length unfinished on a slow line, and still fills a fast one.
+// connection would lose them all. Admitting them only as the measured rate requires leaves few
+// requests unfinished on a slow line, and still fills a fast one.
+//
+// The order is that of weighted fair queueing. Each group has a virtual clock, which a request
+// advances by its size divided by the group's weight. The request that would finish first in virtual
+// time goes next. It waits only for the admitted requests that finish before it, and shares the
+// connection with the others, which no further ones join meanwhile. The requests of one group go in
+// the order of their tickets.
 type admission struct {
-	mu      sync.Mutex
+	mu     sync.Mutex
+	now    float64              // virtual time: the latest start of an admitted request
+	clocks map[*Traffic]float64 // of the groups that have used the lane since it was idle
+
 	waiting []*transfer // in the order of their tickets
 	active  []*transfer // admitted and not answered, in order of admission
 	latest  *Traffic    // of the latest call; it is charged for bytes that belong to no call
@@ -72,11 +87,15 @@ type transfer struct {
 	traffic  *Traffic
 	lane     *lane
 	ticket   uint64
+	weight   float64                 // of its group
 	size     int64                   // of the request, with its headers
 	abort    context.CancelCauseFunc // ends the call
 	admitted chan struct{}
 
-	written int64 // guarded by admission.mu
+	// Guarded by admission.mu:
+	written  int64
+	finish   float64 // in virtual time; set at the admission
+	overtook bool    // it was admitted although the lane had enough to send
 }
 
 func (t *transfer) left() int64 { return t.size - t.written }
@@ -101,8 +120,20 @@ func messageBytes(message any) int64 {
 func (a *admission) begin(t *transfer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
+	// A group that waits keeps its clock, so that it gets its share however low its weight is.
+	if a.clocks == nil {
+		a.clocks = make(map[*Traffic]float64)
+	}
+	if !slices.ContainsFunc(a.waiting, func(o *transfer) bool { return o.traffic == t.traffic }) {
+		a.clocks[t.traffic] = max(a.clocks[t.traffic], a.now-idleCredit)
+	}
+
 	a.waiting = append(a.waiting, t)
 	slices.SortStableFunc(a.waiting, func(t, o *transfer) int { return cmp.Compare(t.ticket, o.ticket) })
+	if t.size <= smallBytes {
+		a.startLocked(t)
+	}
 	a.admitLocked()
 }
 
@@ -111,9 +142,7 @@ func (a *admission) end(t *transfer, answered bool, replyBytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	same := func(o *transfer) bool { return o == t }
-	a.waiting = slices.DeleteFunc(a.waiting, same)
-	a.active = slices.DeleteFunc(a.active, same)
+	a.removeLocked(t, answered)
 
 	// An answered request was sent completely, even if later requests were charged for a part of it.
 	if missing := t.left() - requestHeaderBytes; answered && missing > 0 {
@@ -131,33 +160,87 @@ func (a *admission) end(t *transfer, answered bool, replyBytes int64) {
 	a.admitLocked()
 }
 
+// removeLocked takes t off the lane. Its group pays only for the part that was sent.
+func (a *admission) removeLocked(t *transfer, answered bool) {
+	if !answered && slices.Contains(a.active, t) {
+		a.clocks[t.traffic] -= float64(t.left()) / t.weight
+	}
+
+	same := func(o *transfer) bool { return o == t }
+	a.waiting = slices.DeleteFunc(a.waiting, same)
+	a.active = slices.DeleteFunc(a.active, same)
+
+	if len(a.waiting) == 0 && len(a.active) == 0 {
+		a.now = 0
+		clear(a.clocks)
+	}
+}
+
+// admitLocked admits all waiting requests whose turn has come.
 func (a *admission) admitLocked() {
-	if len(a.waiting) == 0 {
-		return
-	}
-
-	var shortBacklog, longBacklog int64
-	backlogOf := func(t *transfer) *int64 {
-		if t.short() {
-			return &shortBacklog
-		}
-		return &longBacklog
-	}
-	for _, t := range a.active {
-		*backlogOf(t) += t.left()
-	}
-
 	window := max(admissionBytesMin, int64(a.recent))
-	a.waiting = slices.DeleteFunc(a.waiting, func(t *transfer) bool {
-		if t.size > smallBytes && *backlogOf(t) > window {
-			return false
+	for _, short := range []bool{true, false} {
+		for t := a.nextLocked(short); t != nil; t = a.nextLocked(short) {
+			before, after, yields := a.backlogLocked(t)
+			if before > window || yields {
+				break
+			}
+			t.overtook = before+after > window
+			a.startLocked(t)
 		}
-		*backlogOf(t) += t.size
-		a.active = append(a.active, t)
-		a.latest = t.traffic
-		close(t.admitted)
-		return true
-	})
+	}
+}
+
+// finishLocked returns the virtual time at which t would finish if it were admitted now.
+func (a *admission) finishLocked(t *transfer) float64 {
+	return a.clocks[t.traffic] + float64(t.size)/t.weight
+}
+
+// nextLocked returns the short or the long request that goes next, or nil if none is waiting.
+func (a *admission) nextLocked(short bool) (next *transfer) {
+	seen := make(map[*Traffic]bool)
+	for _, t := range a.waiting {
+		if t.short() != short || seen[t.traffic] {
+			continue
+		}
+
+		seen[t.traffic] = true
+		if next == nil || a.finishLocked(t) < a.finishLocked(next) {
+			next = t
+		}
+	}
+	return next
+}
+
+// backlogLocked returns the unsent bytes of the admitted requests that go before t and after it.
+// yields is set while one of the former, of another group, is still overtaking.
+func (a *admission) backlogLocked(t *transfer) (before, after int64, yields bool) {
+	finish := a.finishLocked(t)
+	for _, o := range a.active {
+		switch {
+		case o.short() != t.short():
+		case o.traffic == t.traffic:
+			before += o.left()
+		case o.finish <= finish:
+			before += o.left()
+			yields = yields || o.overtook && o.left() > admissionBytesMin
+		default:
+			after += o.left()
+		}
+	}
+	return before, after, yields
+}
+
+// startLocked admits t, which must be waiting.
+func (a *admission) startLocked(t *transfer) {
+	t.finish = a.finishLocked(t)
+	a.now = max(a.now, a.clocks[t.traffic])
+	a.clocks[t.traffic] = t.finish
+
+	a.waiting = slices.DeleteFunc(a.waiting, func(o *transfer) bool { return o == t })
+	a.active = append(a.active, t)
+	a.latest = t.traffic
+	close(t.admitted)
 }
 
 func (a *admission) noteRead(n int) {

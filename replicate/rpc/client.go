@@ -33,7 +33,7 @@ type ClientOptions struct {
 // NotLeader redirects. It moves on to the next address if a node is unreachable, or is unresponsive
 // while another node leads. It retries until the call's context ends, which is safe because every
 // call of this package is idempotent. Errors from the server are converted to this package's errors
-// by FromStatus.
+// by FromStatus. ForUpload describes the one exception.
 //
 // A Client implements grpc.ClientConnInterface, so NewProviderClient(client) provides all calls. It
 // is safe for concurrent use.
@@ -64,6 +64,10 @@ const (
 	retryDelayMax     = 2 * time.Second
 	reconnectDelayMax = 750 * time.Millisecond
 )
+
+// AskFirstBytes is the size from which a request that is likely to be refused is worth a question
+// before it is sent.
+const AskFirstBytes = 4 << 10
 
 // Dial returns a Client. Connections are made at the first call.
 func Dial(opt ClientOptions) (*Client, error) {
@@ -113,14 +117,24 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	delay := retryDelayMin
 	account := accountOf(ctx)
 	roundTrips := account.RoundTrips()
+	leaderless := false // a long request has found no leader
 	for {
 		began := time.Now()
 		var trailer metadata.MD
 		tried := append(slices.Clone(opts), grpc.Trailer(&trailer))
-		err := c.round(c.withAddressDigest(ctx), method, args, reply, tried, &trailer)
+		call := c.withAddressDigest(ctx)
+		err := c.round(ctx, &trailer, func(addr string) error {
+			if leaderless {
+				if err := c.checkLeads(call, addr, tried); err != nil {
+					return err
+				}
+			}
+			return c.callNode(call, addr, method, args, reply, tried)
+		})
 		c.trouble.note(err, began)
+		leaderless = errors.Is(err, ErrNotLeader) && messageBytes(args) >= AskFirstBytes
 
-		if !retryable(err) {
+		if !shouldRetry(ctx, err) {
 			if account != nil {
 				account.noteReply(ServerTimingOf(trailer), roundTrips)
 			}
@@ -140,13 +154,26 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	}
 }
 
+// checkLeads returns the error with which the node at addr would refuse a call for the leader.
+func (c *Client) checkLeads(ctx context.Context, addr string, opts []grpc.CallOption) error {
+	var reply LeadReply
+	if err := c.callNode(ctx, addr, Cluster_Lead_FullMethodName, &LeadRequest{}, &reply, opts); err != nil {
+		return err
+	}
+	if !reply.GetLeading() {
+		return &NotLeader{Address: reply.GetAddress()}
+	}
+	return nil
+}
+
 // NewStream always fails, because this package has no streaming calls.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, status.Error(codes.Unimplemented, "streams are not used")
 }
 
-// round tries each known address once. The target of a NotLeader redirect is tried next.
-func (c *Client) round(ctx context.Context, method string, args, reply any, opts []grpc.CallOption, trailer *metadata.MD) error {
+// round makes one attempt at each known address. The target of a NotLeader redirect is tried next.
+// attempt fills in trailer.
+func (c *Client) round(ctx context.Context, trailer *metadata.MD, attempt func(addr string) error) error {
 	queue := c.Addresses()
 	tried := make(map[string]error)
 	var last error
@@ -158,9 +185,9 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 		}
 
 		*trailer = nil
-		err := c.callNode(ctx, addr, method, args, reply, opts)
+		err := attempt(addr)
 		for errors.Is(err, errRerouted) {
-			err = c.callNode(ctx, addr, method, args, reply, opts)
+			err = attempt(addr)
 		}
 		tried[addr] = err
 		c.updateAddressBook(*trailer)
@@ -177,7 +204,7 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			continue
 		}
 
-		if !retryable(err) {
+		if !shouldRetry(ctx, err) {
 			if err == nil {
 				c.prefer(addr)
 			}

@@ -4,7 +4,7 @@
 // (errors.go), a client that finds the leader (client.go), and the server options (server.go).
 //
 // All clients of a daemon share one Line (line.go). It has a few connections to each node (lane.go),
-// admits requests to them in order (admission.go) and under the limit (limit.go), ends those that
+// admits requests to them by weight (admission.go) and under the limit (limit.go), ends those that
 // make no progress (liveness.go), and looks for another leader if a node is silent (probe.go).
 package rpc
 

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/weirstor/weir/replicate/dial"
+	"github.com/weirstor/weir/replicate/fair"
 	"github.com/weirstor/weir/target/stall"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -54,7 +55,7 @@ func newSite(t *testing.T) *site {
 func (s *site) group(important bool) *Client {
 	traffic := new(Traffic)
 	traffic.SetCommon(&s.limit)
-	traffic.SetImportance(func() bool { return important })
+	traffic.SetPriority(func() fair.Priority { return fair.Priority{Weight: fair.DefaultWeight, Favoured: important} })
 	c, err := Dial(ClientOptions{Addresses: []string{s.address}, TLS: s.conf, Traffic: traffic, Line: &s.line})
 	if err != nil {
 		s.t.Fatal(err)
@@ -232,26 +233,23 @@ func TestConnectionLivesWhileItMakesProgress(t *testing.T) {
 	}
 }
 
-// A request that arrives late, or is repeated, keeps its place among those that wait.
-func TestRequestsAreAdmittedInTheOrderOfTheirTickets(t *testing.T) {
-	var calls []*transfer
-	for range 4 {
-		calls = append(calls, &transfer{
-			traffic:  new(Traffic),
-			ticket:   ticketOf(WithTicket(t.Context())),
-			size:     1 << 20,
-			admitted: make(chan struct{}),
-		})
-	}
+// A group that loses its priority takes its waiting packs to the lane for bulk data, where the
+// weights decide.
+func TestWaitingPackFollowsThePriority(t *testing.T) {
+	s := newSite(t)
+	s.limit.Set(64_000)
+	group := s.group(true)
+	firstDone := s.startPut(group, 8<<20)
+	secondDone := make(chan error, 1)
+	go func() { secondDone <- s.put(group, 8<<20) }()
+	testenv.Until(t, "the second pack is queued", func() bool { return group.opt.Traffic.unwritten() > 8<<20 })
 
-	var lane admission
-	for _, i := range []int{0, 3, 1, 2} {
-		lane.begin(calls[i])
+	group.opt.Traffic.SetPriority(func() fair.Priority { return fair.Priority{Weight: fair.DefaultWeight} })
+	s.limit.Set(0)
+	if err := errors.Join(<-firstDone, <-secondDone); err != nil || s.dials.Load() != 2 {
+		t.Errorf("%d connections, want 2; error: %v", s.dials.Load(), err)
 	}
-	for i, call := range calls {
-		if len(lane.active) != 1 || lane.active[0] != call {
-			t.Fatalf("request %d is not the only one that is admitted", i)
-		}
-		lane.end(call, false, 0)
+	if sent := group.opt.Traffic.Sent.Load(); sent > 17<<20 {
+		t.Errorf("%d bytes were sent for two packs of 8 MiB", sent)
 	}
 }

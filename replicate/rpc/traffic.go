@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/replicate/dial"
+	"github.com/weirstor/weir/replicate/fair"
 )
 
 // Traffic is one group's use of a Line. It counts the bytes of the group's calls, including HTTP/2
@@ -22,12 +23,12 @@ type Traffic struct {
 	// with SetCommon.
 	Common atomic.Pointer[Limit]
 
-	important atomic.Pointer[func() bool]
+	priority  atomic.Pointer[func() fair.Priority]
 	transfers sync.Map // set of *transfer
 }
 
-// errRerouted ends an attempt whose request must continue under another limit.
-var errRerouted = errors.New("the limit has changed")
+// errRerouted ends an attempt whose request must continue on another lane.
+var errRerouted = errors.New("the group's limit or priority has changed")
 
 // SetCommon changes Common. A long request that is being sent under the other limit starts again.
 func (t *Traffic) SetCommon(common *Limit) {
@@ -41,9 +42,16 @@ func (t *Traffic) SetCommon(common *Limit) {
 	}
 }
 
-// SetImportance sets the function that reports whether the group's data goes before bulk data at
-// present. Without one, it always does.
-func (t *Traffic) SetImportance(important func() bool) { t.important.Store(&important) }
+// SetPriority sets the function that returns the group's present priority. Without one, the group
+// has the default weight, and its data goes before bulk data.
+func (t *Traffic) SetPriority(priority func() fair.Priority) { t.priority.Store(&priority) }
+
+func (t *Traffic) currentPriority() fair.Priority {
+	if priority := t.priority.Load(); priority != nil {
+		return (*priority)()
+	}
+	return fair.Priority{Weight: fair.DefaultWeight, Favoured: true}
+}
 
 func (t *Traffic) calls(yield func(*transfer) bool) {
 	t.transfers.Range(func(call, _ any) bool { return yield(call.(*transfer)) })
@@ -95,14 +103,17 @@ func (t *Traffic) laneFor(addr string, size int64) laneKey {
 
 	key := laneKey{addr: addr, limit: t.limit()}
 	key.own = key.limit == &t.Limit
-	if important := t.important.Load(); important != nil && size > smallBytes && !t.Limited() {
-		key.bulk = !(*important)()
-	}
+	key.bulk = t.isBulk(size)
 	return key
 }
 
+// isBulk reports whether a request of the given size belongs on the lane for bulk data at present.
+func (t *Traffic) isBulk(size int64) bool {
+	return size > smallBytes && !t.Limited() && !t.currentPriority().Favoured
+}
+
 // send waits until l admits a request of the given size, and then makes the call, which fills in
-// reply. abort cancels ctx. t may be nil.
+// reply. abort cancels ctx; if it is nil, the request cannot move to another lane. t may be nil.
 func (t *Traffic) send(ctx context.Context, abort context.CancelCauseFunc, l *lane, size int64, reply any, call func() error) error {
 	if t == nil {
 		return call()
@@ -112,6 +123,7 @@ func (t *Traffic) send(ctx context.Context, abort context.CancelCauseFunc, l *la
 		traffic:  t,
 		lane:     l,
 		ticket:   ticketOf(ctx),
+		weight:   t.currentPriority().Weight,
 		size:     size + requestHeaderBytes,
 		abort:    abort,
 		admitted: make(chan struct{}),
@@ -125,7 +137,17 @@ func (t *Traffic) send(ctx context.Context, abort context.CancelCauseFunc, l *la
 	case <-ctx.Done(): // gRPC then fails at once, with its usual error
 	}
 
+	// The group's priority may have changed while the request was waiting.
+	if abort != nil && t.isBulk(size) != l.bulk {
+		l.admission.end(sending, false, 0)
+		return errRerouted
+	}
+
 	err := call()
 	l.admission.end(sending, err == nil, messageBytes(reply))
+	if err != nil && size > smallBytes {
+		written, _ := l.admission.progress(sending)
+		noteLost(ctx, written)
+	}
 	return err
 }

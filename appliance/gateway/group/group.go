@@ -270,7 +270,7 @@ func (g *Group) startShipper() error {
 		FirstRoundLeft: g.firstRoundLeft,
 	})
 
-	g.Home.Traffic.SetImportance(g.Shipper.Important)
+	g.Home.Traffic.SetPriority(g.Shipper.Priority)
 	g.Shipper.SetSensitivity(chosen.Sensitivities())
 
 	g.closing.Run("shipper", func(ctx context.Context) {

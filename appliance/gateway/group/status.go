@@ -152,6 +152,7 @@ func (s *groupStatus) describeReplication() api.Group {
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
 	out.Wire.CommittedBytes = st.DataBytes
+	out.Wire.ResentBytes = st.ResentBytes
 	out.Wire.SavedBytes = int64(st.DataBytes) - int64(out.Wire.SentBytes)
 	totals := s.group.Shipper.Stages().Totals
 	out.Stages, out.PackagingCPU = describeStages(totals), totals.CPU.Seconds()

@@ -80,6 +80,7 @@ func TestBottleneck(t *testing.T) {
 		"blocked":         {with(busy(stages.Link), func(f *Facts) { f.State, f.Reason = replicate.Blocked, "parted" }), api.LagOperator, "parted"},
 		"damage":          {with(busy(stages.Link), func(f *Facts) { f.State, f.Damage = replicate.Connecting, errors.New("bad sector") }), api.LagOperator, "bad sector"},
 		"no quorum":       {with(busy(stages.Link), func(f *Facts) { f.Trouble, f.Reachable = noQuorum, 1 }), api.LagQuorum, "1 of 3 nodes are online"},
+		"few replicas":    {with(busy(stages.ProviderDisk), func(f *Facts) { f.Refused, f.Nodes, f.Reachable = rpc.ErrNoQuorum, 5, 3 }), api.LagQuorum, "store the group have no quorum"},
 		"half of four":    {with(busy(stages.Link), func(f *Facts) { f.Nodes, f.Reachable = 4, 2 }), api.LagQuorum, "no quorum"},
 		"out of reach":    {with(busy(stages.Quorum), func(f *Facts) { f.Trouble = refused }), api.LagLink, "connection refused"},
 		"no session":      {with(busy(stages.Quorum), func(f *Facts) { f.State, f.Reason = replicate.Connecting, "no route" }), api.LagLink, "no route"},

@@ -58,10 +58,17 @@ func (f *Facts) hasBacklog() bool { return f.lags() || f.FirstCopy }
 // onlyAwaitsTurn reports whether nothing but the group's first copy is waiting, and that for its turn.
 func (f *Facts) onlyAwaitsTurn() bool { return f.AwaitsTurn && !f.lags() }
 
-// quorumLost reports whether too few nodes are reachable to form a quorum.
+// quorumLost reports whether too few nodes are reachable to form a quorum, of the cluster or of the
+// group's replicas.
 func (f *Facts) quorumLost() bool {
-	return f.Trouble.Err != nil && f.Trouble.Quorum || f.Nodes > 0 && f.Reachable > 0 && f.Reachable <= f.Nodes/2
+	retrying := f.Trouble.Err != nil && f.Trouble.Quorum
+	refused := f.Trouble.Err == nil && errors.Is(f.Refused, rpc.ErrNoQuorum)
+	minority := f.Reachable > 0 && !f.majorityOnline()
+	return retrying || refused || minority
 }
+
+// majorityOnline reports whether most of the cluster's nodes are known to be reachable.
+func (f *Facts) majorityOnline() bool { return f.Reachable > f.Nodes/2 }
 
 // outOfSpace reports whether replication is waiting for space on the nodes' disks or in the group's
 // quota.

@@ -175,6 +175,9 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 
 	if f.quorumLost() {
 		reason = "the provider cluster has no quorum"
+		if f.majorityOnline() && errors.Is(f.Refused, rpc.ErrNoQuorum) {
+			reason = "the nodes that store the group have no quorum"
+		}
 		if f.Nodes > 0 {
 			reason += fmt.Sprintf(": %d of %d nodes are online", f.Reachable, f.Nodes)
 		}

@@ -61,6 +61,9 @@ func GroupStatus(p *output.Printer, g api.Group) {
 		p.Line("  %s of committed writes were sent as %s (%.1f : 1)", output.USize(w.CommittedBytes), output.USize(w.PackBytes),
 			float64(w.CommittedBytes)/float64(w.PackBytes))
 	}
+	if resent := g.Wire.ResentBytes; resent > 0 {
+		p.Line("  %s had to be sent again", output.USize(resent))
+	}
 
 	if len(g.Choices) > 0 && g.Elsewhere == nil && g.Health.Reason != "" {
 		p.Line("  %s", g.Health.Reason)
