@@ -38,7 +38,9 @@ func TestServe(t *testing.T) {
 
 	out := s.weir(s.p1, "failover ds --serve")
 	s.has(out, "weir failback gw1/main")
-	s.has(s.follow(out, "to print the steps for the hosts"), target+" -p "+s.gw2.Addresses.ISCSI+" --login")
+	steps := s.follow(out, "to print the steps for the hosts")
+	s.has(steps, "iscsiadm -m node -T "+target+":gen:")
+	s.has(steps, " -p "+s.gw2.Addresses.ISCSI+" --login")
 	s.holds(s.uri(s.gw2, "ds"), 4)
 	s.holds(s.uri(s.gw2, "swap"), 2)
 	s.holds(s.uri(s.gw2, "own"), 3)

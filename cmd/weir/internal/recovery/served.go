@@ -77,7 +77,7 @@ func showServedWarnings(p *output.Printer, groups ...api.Served) {
 
 // showHostSteps refers to the commands that move each host to the gateway that serves its volumes.
 func showHostSteps(p *output.Printer, groups []api.Served) {
-	p.Line("The volumes get recovery points again, and have the same target names, WWNs, access rules and secrets as at home.")
+	p.Line("The volumes get recovery points again, and have the same WWNs, access rules and secrets as at home.")
 	p.Line("Each host must remove its old attachment first. A reboot is not enough, because it would log in there again.")
 
 	forEachGateway(groups, func(gateway string, volumes []api.ServedVolume) {
