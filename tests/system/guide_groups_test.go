@@ -2,6 +2,7 @@ package system
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +64,9 @@ func TestGuideGroups(t *testing.T) {
 	declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop", "--yes")
 	weir(t, ctx, first, "group", "delete", "shop")
 	declined(t, ctx, first, 5, "group", "purge", "shop", "--yes") // because of the minimum retention
-	declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop")
+	testenv.Until(t, "the gateway has reported the deletion", func() bool {
+		return !strings.Contains(declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop"), "may still be using")
+	})
 	page.Run("group purge")
 	declined(t, ctx, s.provider, 4, "group", "purge", "gw1/shop")
 }

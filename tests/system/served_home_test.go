@@ -88,17 +88,17 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 
 	awaitUnmount, unmount := guestSignal(t)
 	awaitReturn, returned := guestSignal(t)
-	attach := strings.Join(recipe(t, s.gateway, "v", "Linux over iSCSI"), "\n") + "\nuntil [ -b /dev/sd? ]; do sleep 0.2; done"
-	volume, err := s.gateway.Client.Volume(ctx, "v")
-	if err != nil {
-		t.Fatal(err)
+	attach := func() string {
+		return strings.Join(recipe(t, s.gateway, "v", "Linux over iSCSI"), "\n") + "\nuntil [ -b /dev/sd? ]; do sleep 0.2; done"
 	}
 
-	target := strings.Split(volume.Attach.ISCSI, "/")[3]
-	attachAgain := strings.ReplaceAll(attach, target, target+":gen:1") // the host was attached at the failover
+	// The target's name gets a new generation, so the guest fetches the steps after the failback.
+	steps := listen(t)
+	defer steps.Close()
+	attachAgain := fmt.Sprintf(`eval "$(nc 10.0.2.2 %s </dev/null)"`, portOf(t, steps.Addr().String()))
 	detach := strings.Join(wholeRecipe(t, s.gateway, "v", "Linux over iSCSI").Detach, "\n")
 	script := strings.Join([]string{
-		"echo InitiatorName=" + initiator + " >/etc/iscsi/initiatorname.iscsi; iscsid; mkdir /data", attach,
+		"echo InitiatorName=" + initiator + " >/etc/iscsi/initiatorname.iscsi; iscsid; mkdir /data", attach(),
 		"/usr/sbin/mke2fs -q -t ext4 -E lazy_itable_init=0 /dev/sd?; mount -t ext4 /dev/sd? /data; echo one >/data/before; sync; echo '#'",
 		awaitUnmount, "umount /data", detach, awaitReturn, attachAgain,
 		"mount -t ext4 /dev/sd? /data; echo three >/data/after; umount /data; e2fsck -fn /dev/sd?",
@@ -144,6 +144,13 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 	unmount()
 	awaitFailbackRun(t, s.provider, "is done", hasStage(api.StageDone))
 	returned()
+	attachNow := attach()
+	go func() {
+		if conn, err := steps.Accept(); err == nil {
+			fmt.Fprintln(conn, attachNow)
+			conn.Close()
+		}
+	}()
 	awaitGuest(t, "has checked its files", func() bool { return len(result) > 0 })
 
 	if err := <-result; err != nil {

@@ -166,7 +166,8 @@ func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 		case own && s.groups.CheckRecordsReadable() != nil:
 			why = s.groups.CheckRecordsReadable()
 		case !own && !describe.HasLeft(g) && !leftToNode(g) && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Online)}, g.GetContact().GetState()):
-			why = api.Advise(fmt.Errorf("%w: gateway %s may still be using the group", api.ErrConflict, g.GetGatewayName()), "delete and purge it there")
+			why = api.Advise(fmt.Errorf("%w: gateway %s may still be using the group", api.ErrConflict, g.GetGatewayName()),
+				"delete it there, and repeat the command after a few seconds. Without a minimum retention, purge it there too")
 		case own && len(g.GetVolumes()) > 0 && s.groups.Named(g.GetName()) != nil && id != name:
 			why = api.Advise(fmt.Errorf("%w: these may be the points that group %s is to be restored from", api.ErrConflict, g.GetName()), "if not, give the UUID: %s", id)
 		default:
