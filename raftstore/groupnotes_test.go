@@ -71,6 +71,18 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			}
 
 			n = c.start("n1")
+			if !lost.noted { // the owner is lost too, so the gateway needs a grant
+				testenv.Until(t, "the group is granted", func() bool {
+					grant := &meta.SetOwners{Group: w.group, Former: []string{"gw"}}
+					n.raft.Read(func(s *meta.State) {
+						g, _ := s.Group(w.group)
+						grant.Term = g.Term
+					})
+					r, err := n.raft.Propose(grant)
+					return err == nil && r.Err == nil
+				})
+			}
+
 			w.cl = c.client()
 			w.mustOpen()
 			kept[w.epoch("")] = bytes.Clone(w.now)

@@ -158,6 +158,7 @@ func (s *twoSites) addConsoleUser(words string) {
 
 var (
 	chapSecret = regexp.MustCompile(`(?m)^CHAP secret +(\S+)`)
+	loginStep  = regexp.MustCompile(`-T iqn\S+ -p \S+ --login`) // only it is sure to have the generation
 	targetName = regexp.MustCompile(`iqn\.[\w.:-]+`)
 )
 
@@ -222,7 +223,7 @@ func (s *twoSites) adoptDisk() {
 func (s *twoSites) writeArchive(address string, mib int) {
 	s.t.Helper()
 	gateway := map[string]*host{gatewayAddress: s.source, standbyAddress: s.standby}[address]
-	target := targetName.FindString(gateway.run("weir volume attach archive"))
+	target := targetName.FindString(loginStep.FindString(gateway.run("weir volume attach archive")))
 	uri := fmt.Sprintf("iscsi://archive%%%s@%s/%s/0", s.secrets["archive"], address, target)
 
 	write := fmt.Sprintf("write -P %[1]d %[1]dM 1M", mib)
