@@ -73,6 +73,9 @@ func TestDamageWithLostGatewaySweep(t *testing.T) {
 func (s *sweepSite) loseGateway(state string, how damagetest.Damage) config.Config {
 	t, ctx := s.t, s.t.Context()
 	nodeConfig, c := siteConfigs(t)
+	if state == standbyUnmounted {
+		nodeConfig.MinimumDays = 0 // a locked block is repaired only by its digest, and the node stops before it has any
+	}
 	nodeConfig.Listen = testenv.Address(t)
 	node := start(t, api.RoleProvider, nodeConfig)
 	c.Providers = []string{nodeConfig.Listen}

@@ -382,7 +382,7 @@ func TestTurnOutlastsAnOutageOfAllGroups(t *testing.T) {
 		return ends
 	}
 
-	if endsAfter(time.Hour) || endsAfter(time.Hour) {
+	if endsAfter(time.Hour) || endsAfter(2*time.Hour) {
 		t.Fatal("the turn has ended, although no other copy could send")
 	}
 	waiter.reached = seen.at
