@@ -223,7 +223,7 @@ func (w *turnWatch) judgeLocked(seen turnSample) (ends bool, ingested commitMark
 	if w.slow(seen) && t.queue.hasWaiterLocked(func(*turnTaker) bool { return true }) {
 		t.restUntil = seen.at.Add(t.times.rest)
 		t.yielding = true
-		t.alongside = seen.throttled || !seen.round && w.moved.After(began)
+		t.alongside = seen.throttled || (!seen.round && w.moved.After(began))
 		if t.alongside {
 			t.group.TurnChanged()
 		}

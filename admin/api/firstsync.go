@@ -28,7 +28,8 @@ const (
 
 // WithTurn returns f with its place in the queue. A copy that waits has no rate and no time left.
 func (f FirstSync) WithTurn(turn Turn) *FirstSync {
-	if f.Turn = turn; turn == TurnAwaited {
+	f.Turn = turn
+	if turn == TurnAwaited {
 		f.BytesPerSecond, f.SecondsLeft = 0, 0
 	}
 	return &f

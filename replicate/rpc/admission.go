@@ -223,7 +223,7 @@ func (a *admission) backlogLocked(t *transfer) (before, after int64, yields bool
 			before += o.left()
 		case o.finish <= finish:
 			before += o.left()
-			yields = yields || o.overtook && o.left() > admissionBytesMin
+			yields = yields || (o.overtook && o.left() > admissionBytesMin)
 		default:
 			after += o.left()
 		}

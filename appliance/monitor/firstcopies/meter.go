@@ -80,7 +80,9 @@ func (m *Meter) Observe(now time.Time, st *api.Status) *api.FirstCopies {
 	m.update(copies)
 	out, dataLeft := m.sum()
 	if out.Complete == out.Count {
-		m.copies, m.samples, m.data = nil, nil, 0
+		m.copies = nil
+		m.samples = nil
+		m.data = 0
 		return nil
 	}
 
