@@ -42,6 +42,16 @@ func wantRoundTrips(t *testing.T, what string, most int, prepare func(name strin
 	t.Errorf("%s took %v round trips, want at most %d", what, counts, most)
 }
 
+// revertOnce reverts with ctx, and then deletes the snapshot of the earlier state. That snapshot is
+// named after the second, so the next attempt would otherwise need a further call to find a free name.
+func revertOnce(ctx context.Context, t *testing.T, s *System, in api.RevertRequest) error {
+	out, err := s.reverts.Revert(ctx, api.DefaultGroup, in, quiet)
+	if err != nil {
+		return err
+	}
+	return s.points.DeleteSnapshot(t.Context(), api.DefaultGroup, out.Before)
+}
+
 // The groups of a moment share their round trips.
 func TestMomentRoundTrips(t *testing.T) {
 	const size = 16
@@ -97,8 +107,7 @@ func TestRevertRoundTrips(t *testing.T) {
 		return err
 	})
 	wantRoundTrips(t, "revert", size, change, func(ctx context.Context, name string) error {
-		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name}, quiet)
-		return err
+		return revertOnce(ctx, t, s, api.RevertRequest{Point: name})
 	})
 }
 
@@ -161,8 +170,7 @@ func TestPointRoundTrips(t *testing.T) {
 		return s.points.DeleteSnapshot(ctx, api.DefaultGroup, name)
 	})
 	wantRoundTrips(t, "revert", 16, change, func(ctx context.Context, name string) error {
-		_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: name, Volume: "v"}, quiet)
-		return err
+		return revertOnce(ctx, t, s, api.RevertRequest{Point: name, Volume: "v"})
 	})
 }
 
