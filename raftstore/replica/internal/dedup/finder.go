@@ -96,14 +96,14 @@ func (l *Finder) find(own ident.GroupID, heads []*store.Point, leaves []leaf.Lea
 	return found.places(leaves), found.close(nil)
 }
 
-// match returns the anchors that match the leaves. If the sample is thin, it loads the vicinity of
-// the matches, which may bring further ones.
+// match returns the anchors that match the leaves. It loads the vicinity of the matches, which may
+// bring further ones.
 func (l *Finder) match(newest volumeNumbers, leaves []leaf.Leaf) ([]anchor, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	matches := l.matchLocked(newest, leaves)
-	if len(matches) == 0 || !l.sample.isThin() {
+	if len(matches) == 0 {
 		return matches, nil
 	}
 

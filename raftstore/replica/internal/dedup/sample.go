@@ -33,9 +33,6 @@ func newSample() *sample {
 	return &sample{mask: anchorMask, anchors: anchorTable{}, scans: map[uint32]*scan{}}
 }
 
-// isThin reports whether the sample leaves anchors out.
-func (p *sample) isThin() bool { return p.mask != anchorMask }
-
 // learn scans the volumes up to their newest points, for as long as hasTime reports true. It also
 // passes each scanned slot to visit.
 //
