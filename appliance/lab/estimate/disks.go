@@ -190,7 +190,7 @@ func (f *Forecast) addFirstCopy(ctx context.Context, disks []importer.Source, li
 	f.Space = spaceFor(found)
 
 	// Reading, packaging and sending overlap, so the slowest of them decides.
-	price := found.total(func(c cellSample) int64 { return c.price })
+	price := found.totalPrice()
 	for _, link := range links {
 		wire, packaging := measured.extrapolate(replicate.FirstSyncEffort(link.payloadRate()), price)
 		plan := LinkPlan{Wire: wire, Seconds: float64(wire) / link.payloadRate(), Bottleneck: ByLink}

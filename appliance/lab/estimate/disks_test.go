@@ -62,9 +62,14 @@ func rows(cell []byte, number int64) {
 
 func forecastOf(t *testing.T, disk importer.Source, cells int64) Forecast {
 	t.Helper()
+	return forecastOfAll(t, []importer.Source{disk}, cells)
+}
+
+func forecastOfAll(t *testing.T, disks []importer.Source, cells int64) Forecast {
+	t.Helper()
 	limit := limits{mapping: time.Hour, survey: time.Hour, reading: time.Hour, encoding: time.Hour, cells: cells, windows: 4}
 	var f Forecast
-	if err := f.addFirstCopy(t.Context(), []importer.Source{disk}, []Link{100e6}, limit); err != nil {
+	if err := f.addFirstCopy(t.Context(), disks, []Link{100e6}, limit); err != nil {
 		t.Fatal(err)
 	}
 	return f
@@ -137,6 +142,31 @@ func TestDistantDuplicates(t *testing.T) {
 	f := forecastOf(t, disk, size/cellBytes)
 	expectNear(t, "on the link", f.Links[0].Wire, size/2)
 	expectNear(t, "standby disks", f.Space.StandbyDisks, size)
+}
+
+// Three quarters of each clone are the template's. The survey reads one cell in ten thousand.
+func TestClonesOfATemplate(t *testing.T) {
+	const size, clones = 128 << 30, 5
+	var disks []importer.Source
+	for clone := range int64(clones) {
+		disks = append(disks, &computedDisk{size: size, fill: func(cell []byte, number int64) {
+			if number*cellBytes >= size/4*3 {
+				number += clone * size
+			}
+			noise(cell, number)
+		}})
+	}
+
+	f := forecastOfAll(t, disks, 1024)
+	expectNear(t, "on the link", f.Links[0].Wire, size/4*3+clones*size/4)
+	expectNear(t, "standby disks", f.Space.StandbyDisks, clones*size)
+}
+
+// The same files lie in eight places, of which the survey reads half.
+func TestCommonContentCountsOnce(t *testing.T) {
+	const files, size = windowBytes, 8 * windowBytes
+	disk := &computedDisk{size: size, fill: func(cell []byte, number int64) { noise(cell, number%(files/cellBytes)) }}
+	expectNear(t, "on the link", forecastOf(t, disk, size/cellBytes/2).Links[0].Wire, files)
 }
 
 // A disk that is too slow for the time limits still gets an estimate, which is marked as rough.

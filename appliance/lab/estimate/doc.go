@@ -9,8 +9,9 @@
 // chosen in proportion to that price. The ratio of the two results corrects the survey's total.
 //
 // Each phase visits its samples in an order of which every prefix is evenly spread, and so can stop
-// when its time is up. A survey finds only the duplicates among its own cells. The estimate is
-// therefore too high for large disks that have the same content in distant places.
+// when its time is up. A survey finds only the duplicates among its own cells, which lie at the same
+// offsets of all disks. The estimate is therefore too high for large disks that have the same content
+// at different offsets.
 //
 // # The lag
 //

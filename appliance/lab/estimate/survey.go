@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"hash/maphash"
-	"math"
-	"math/big"
 	"slices"
-	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,16 +14,9 @@ import (
 	"github.com/weirstor/weir/appliance/transfer/importer"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/codec"
-	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/target/ranges"
 )
 
-const (
-	cellBytes     = pack.SlotBytes // the unit in which a node compresses, and in which an import leaves holes
-	mapQueryBytes = 1 << 30        // length of the range in one Extents call
-	sequenceBytes = 16 << 20       // so long that a seek adds little to its time
-	surveyReaders = 4
-)
+const surveyReaders = 4
 
 // limits bound the work of each phase.
 type limits struct {
@@ -45,135 +35,20 @@ var defaultLimits = limits{
 	windows:  32,
 }
 
-// place is an offset on one of the disks.
-type place struct {
-	disk importer.Source
-	off  int64
-}
-
-// read fills as much of buf as the disk has from p on.
-func (p place) read(buf []byte) ([]byte, error) {
-	buf = buf[:min(int64(len(buf)), p.disk.Size()-p.off)]
-	return buf, p.disk.ReadAt(buf, p.off)
-}
-
-// cellMap numbers the cells that may have data, on all disks.
-type cellMap struct {
-	runs  []cellRun
-	count int64
-}
-
-// cellRun is a sequence of adjacent cells.
-type cellRun struct {
-	place
-	first int64 // number of the cell at place
-}
-
-// mapCells leaves out the holes that the disks report within the given time. The survey finds the
-// others, as it does on a block device.
-func mapCells(disks []importer.Source, limit time.Duration) (m cellMap, _ error) {
-	for _, disk := range disks {
-		cells, err := allocatedCells(disk, time.Now().Add(limit/time.Duration(len(disks))))
-		if err != nil {
-			return m, err
-		}
-
-		for _, r := range cells {
-			m.runs = append(m.runs, cellRun{place{disk, r.Off * cellBytes}, m.count})
-			m.count += r.Len
-		}
-	}
-
-	return m, nil
-}
-
-// allocatedCells returns ranges in units of cells.
-func allocatedCells(disk importer.Source, deadline time.Time) (cells ranges.Set, _ error) {
-	add := func(from, to int64) { cells.Add(from/cellBytes, (to+cellBytes-1)/cellBytes-from/cellBytes) }
-
-	for off, size := int64(0), disk.Size(); off < size; {
-		if time.Now().After(deadline) {
-			add(off, size)
-			break
-		}
-
-		extents, err := disk.Extents(off, min(mapQueryBytes, size-off))
-		if err != nil {
-			return nil, err
-		}
-
-		for _, x := range extents {
-			if !x.Zero {
-				add(off, min(off+x.Len, size))
-			}
-			off += x.Len
-		}
-	}
-
-	return cells, nil
-}
-
-func (m cellMap) placeOf(cell int64) place {
-	run := m.runs[m.runAfter(cell)-1]
-	return place{run.disk, run.off + (cell-run.first)*cellBytes}
-}
-
-// runAfter returns the index of the first run that begins after a cell, or len(m.runs).
-func (m cellMap) runAfter(cell int64) int {
-	return sort.Search(len(m.runs), func(i int) bool { return m.runs[i].first > cell })
-}
-
-// endOfRun returns the number that follows the last cell in the run of a cell.
-func (m cellMap) endOfRun(cell int64) int64 {
-	if i := m.runAfter(cell); i < len(m.runs) {
-		return m.runs[i].first
-	}
-	return m.count
-}
-
-// goldenStep returns a step that visits each of n cells once, modulo n. It is near the golden
-// section of n, so that the cells visited so far are always evenly spread, and do not coincide with
-// the regular structures of a file system.
-func goldenStep(n int64) int64 {
-	step := max(1, int64(float64(n)/math.Phi))
-	for new(big.Int).GCD(nil, nil, big.NewInt(step), big.NewInt(n)).Int64() != 1 {
-		step++
-	}
-	return step
-}
-
-// secondsToRead estimates the time to read all cells in sequence, from evenly spread runs. They
-// include empty space, which a thin device reads faster than data. Nothing else may use the disks or
-// the processors meanwhile.
-func (m cellMap) secondsToRead(limit limits) (float64, error) {
-	buf := make([]byte, sequenceBytes)
-	clear(buf) // the first use of the memory is not the disk's time
-
-	var read int64
-	step, began := goldenStep(m.count), time.Now()
-	for n := range min(m.count, int64(limit.windows)) {
-		cell := n * step % m.count
-		length := min(sequenceBytes, (m.endOfRun(cell)-cell)*cellBytes) // without the holes of a file
-		content, err := m.placeOf(cell).read(buf[:length])
-		if err != nil {
-			return 0, err
-		}
-
-		read += int64(len(content))
-		if time.Since(began) > limit.reading {
-			break
-		}
-	}
-
-	return time.Since(began).Seconds() * float64(m.count*cellBytes) / float64(max(read, 1)), nil
-}
-
 // cellSample describes a cell that has data. The sizes are in bytes.
 type cellSample struct {
 	number int64
 	data   int64 // without blocks of zeroes
 	stored int64 // compressed
 	price  int64 // compressed, without the blocks that the survey had seen before
+	common int64 // the part of stored for the blocks that this cell showed to be in several windows
+}
+
+// sighting is what the survey knows about a block.
+type sighting struct {
+	window   int32 // in which it was first seen, on any disk
+	repeated bool  // it was seen again
+	common   bool  // it was seen in another window
 }
 
 // survey is a sample of the cells of all disks.
@@ -181,20 +56,21 @@ type survey struct {
 	cells cellMap
 	seed  maphash.Seed
 
-	mu       sync.Mutex // guards the following while the survey runs
-	read     int64      // cells, including those without data
-	samples  []cellSample
-	repeated map[uint64]bool // by hash, for each block that was seen: whether it was seen again
+	mu      sync.Mutex // guards the following while the survey runs
+	read    int64      // cells, including those without data
+	samples []cellSample
+	blocks  map[uint64]sighting // by hash
 }
 
-// takeSurvey samples the disks until it has read them whole or reaches a limit.
+// takeSurvey samples the disks until it has read them whole or reaches a limit. It reads the same
+// offsets of all disks, so that it finds what the clones of a template share, however large they are.
 func takeSurvey(ctx context.Context, disks []importer.Source, limit limits) (*survey, error) {
 	cells, err := mapCells(disks, limit.mapping)
 	if err != nil {
 		return nil, err
 	}
 
-	s := &survey{cells: cells, seed: maphash.MakeSeed(), repeated: map[uint64]bool{}}
+	s := &survey{cells: cells, seed: maphash.MakeSeed(), blocks: map[uint64]sighting{}}
 	step := goldenStep(cells.count)
 	deadline := time.Now().Add(limit.survey)
 
@@ -208,8 +84,19 @@ func takeSurvey(ctx context.Context, disks []importer.Source, limit limits) (*su
 				if n > min(cells.count, limit.cells) {
 					return nil
 				}
-				if err := s.add(n*step%cells.count, buf); err != nil || time.Now().After(deadline) {
-					return err
+
+				cell := n * step % cells.count
+				row := cells.cellsAt(cells.placeOf(cell).off)
+				if row[0] != cell { // each offset has one chance, however many disks have data there
+					continue
+				}
+				for _, cell := range row {
+					if err := s.add(cell, buf); err != nil {
+						return err
+					}
+				}
+				if time.Now().After(deadline) {
+					return nil
 				}
 			}
 			return ctx.Err()
@@ -223,7 +110,8 @@ func takeSurvey(ctx context.Context, disks []importer.Source, limit limits) (*su
 
 // add reads and prices one cell.
 func (s *survey) add(cell int64, buf []byte) error {
-	content, err := s.cells.placeOf(cell).read(buf)
+	at := s.cells.placeOf(cell)
+	content, err := at.read(buf)
 	if err != nil {
 		return err
 	}
@@ -231,8 +119,21 @@ func (s *survey) add(cell int64, buf []byte) error {
 	sample := cellSample{number: cell}
 	sample.data, sample.stored = codec.PriceNew(content)
 	sample.price = sample.stored
-	if s.clearBlocks(content, s.noteBlock) {
+
+	var duplicates, common int64
+	s.clearBlocks(content, func(hash uint64) bool {
+		before, now := s.noteBlock(hash, int32(at.off/windowBytes))
+		if now.repeated {
+			duplicates++
+		}
+		if now.common && !before.common {
+			common++
+		}
+		return now.repeated
+	})
+	if duplicates > 0 {
 		_, sample.price = codec.PriceNew(content)
+		sample.common = (sample.stored - sample.price) * common / duplicates
 	}
 
 	s.mu.Lock()
@@ -244,24 +145,27 @@ func (s *survey) add(cell int64, buf []byte) error {
 	return nil
 }
 
-// noteBlock records a block, and reports whether it was seen before.
-func (s *survey) noteBlock(hash uint64) (seen bool) {
+// noteBlock records that a block was seen in a window.
+func (s *survey) noteBlock(hash uint64, window int32) (before, now sighting) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, seen = s.repeated[hash]
-	s.repeated[hash] = seen
-	return seen
+
+	before, seen := s.blocks[hash]
+	now = sighting{window: window}
+	if seen {
+		now = sighting{window: before.window, repeated: true, common: before.common || window != before.window}
+	}
+	s.blocks[hash] = now
+	return before, now
 }
 
-// clearBlocks zeroes the blocks of content that are duplicates, and reports whether there were any.
-func (s *survey) clearBlocks(content []byte, isDuplicate func(hash uint64) bool) (cleared bool) {
+// clearBlocks zeroes the blocks of content that are duplicates.
+func (s *survey) clearBlocks(content []byte, isDuplicate func(hash uint64) bool) {
 	for block := range slices.Chunk(content, leaf.BlockSize) {
 		if !leaf.IsZero(block) && isDuplicate(maphash.Bytes(s.seed, block)) {
 			clear(block)
-			cleared = true
 		}
 	}
-	return cleared
 }
 
 // priceOf returns the part of the survey's total price that stands for content. Duplicates count as
@@ -270,7 +174,7 @@ func (s *survey) priceOf(content []byte) (price int64) {
 	seen := map[uint64]bool{}
 	s.clearBlocks(content, func(hash uint64) bool {
 		duplicate := seen[hash]
-		seen[hash] = s.repeated[hash]
+		seen[hash] = s.blocks[hash].repeated
 		return duplicate
 	})
 
@@ -283,11 +187,21 @@ func (s *survey) priceOf(content []byte) (price int64) {
 
 // total extrapolates a quantity of the samples to all cells.
 func (s *survey) total(quantity func(cellSample) int64) int64 {
-	var sum int64
+	return int64(float64(s.sum(quantity)) * float64(s.cells.count) / float64(max(s.read, 1)))
+}
+
+func (s *survey) sum(quantity func(cellSample) int64) (sum int64) {
 	for _, sample := range s.samples {
 		sum += quantity(sample)
 	}
-	return int64(float64(sum) * float64(s.cells.count) / float64(max(s.read, 1)))
+	return sum
+}
+
+// totalPrice estimates the price of all distinct blocks. A block that was seen in several windows is
+// not extrapolated, because the cells that were left out mostly have further copies of such blocks.
+func (s *survey) totalPrice() int64 {
+	rare := s.total(func(c cellSample) int64 { return c.price - c.common })
+	return max(rare, 0) + s.sum(func(c cellSample) int64 { return c.common })
 }
 
 // samplesMin is the number of random samples with data that give a quarter as the margin of error,
@@ -295,4 +209,6 @@ func (s *survey) total(quantity func(cellSample) int64) int64 {
 const samplesMin = 64
 
 // rough reports whether the survey has found too little data for a reliable total.
-func (s *survey) rough() bool { return s.read < s.cells.count && len(s.samples) < samplesMin }
+func (s *survey) rough() bool {
+	return s.read < s.cells.count && len(s.samples) < samplesMin*len(s.cells.byDisk)
+}
