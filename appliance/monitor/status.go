@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noshell"
 	"github.com/weirstor/weir/appliance/gateway/group"
+	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -320,7 +321,7 @@ func (s *Overview) gatherStatus() api.Status {
 		markLostRules(st.Groups, s.volumesWithoutRules())
 		adviseFailbacks(st.Groups, st.Failbacks)
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
-		st.FirstCopies = s.copies.Observe(time.Now(), &st)
+		st.FirstCopies = s.copies.Observe(time.Now(), &st, s.firstCopySamples())
 	} else {
 		s.judgeAtNode(&st, seen, disks)
 		st.Volumes = describe.Volumes(seen)
@@ -486,4 +487,15 @@ func describeStore(n *raftstore.Node, dir string) *api.Store {
 		out.DiskBytes, out.FreeBytes = disk.Blocks*uint64(disk.Bsize), disk.Bavail*uint64(disk.Bsize)
 	}
 	return out
+}
+
+// firstCopySamples returns the sample of each machine, by the UUID of its group.
+func (s *Overview) firstCopySamples() map[string]*blocksample.Sample {
+	samples := map[string]*blocksample.Sample{}
+	for _, g := range s.groups.Serving() {
+		if p := g.Protector(); p != nil {
+			samples[g.Path.ID().String()] = p.FirstCopySample()
+		}
+	}
+	return samples
 }

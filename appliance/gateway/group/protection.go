@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
@@ -44,6 +45,8 @@ type Protector interface {
 	// FirstCopyLeft estimates the bytes of the first copy that have not reached the provider. It errs
 	// towards too many, so that a large copy does not overtake the others.
 	FirstCopyLeft() int64
+	// FirstCopySample returns a sample of the first copy's data that this process has received.
+	FirstCopySample() *blocksample.Sample
 	// PointAge returns the age of the newest committed round, or 0 if there is none or the copy was
 	// promoted.
 	PointAge(now time.Time) time.Duration

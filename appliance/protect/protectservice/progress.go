@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -36,6 +37,7 @@ const recountAfter = time.Second
 type copyCount struct {
 	allocated atomic.Int64 // api.RoundBegin.Allocated of the latest round
 	waited    atomic.Bool  // the copy has waited for its turn, so the time of its round says nothing
+	sample    blocksample.Sample
 
 	sync.Mutex
 	at             time.Time
@@ -54,6 +56,9 @@ func (m *machine) FirstCopyLeft() int64 {
 	}
 	return m.diskBytes()
 }
+
+// FirstCopySample implements group.Protector.
+func (m *machine) FirstCopySample() *blocksample.Sample { return &m.firstCopy.sample }
 
 func (m *machine) diskBytes() (n int64) {
 	for _, v := range m.path.Volumes() {
@@ -118,10 +123,10 @@ func (m *machine) countFirstCopy(p *api.Protection, expected int64) *api.FirstSy
 	}
 
 	// Unless the source knows better, the rest of the disks is assumed to hold as much data as the
-	// part that was read.
+	// part that was read. Protectors send whole chunks, and so a little more than is allocated.
 	total := int64(float64(count.received) / count.read)
-	if count.read < 1 && count.received <= expected {
-		total = expected
+	if count.read < 1 && count.received <= expected+expected/8 {
+		total = max(expected, count.received)
 	}
 	if count.waited.Load() {
 		readingLeft = 0

@@ -37,9 +37,13 @@ func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
 		m.noteChange(r, v)
 		v.WriteBatch(changes)
 
+		first := m.InFirstCopy()
 		for _, op := range changes {
 			if op.Err != nil {
 				return r.fail(writeError(v, op.Err))
+			}
+			if first {
+				m.firstCopy.sample.Add(op.Data)
 			}
 		}
 
