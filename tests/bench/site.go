@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -177,12 +178,12 @@ func awaitFirstCopy(ctx context.Context, gateway *client.Client, vm string) erro
 }
 
 const siteDomain = `<domain type='qemu'><name>%s</name><memory unit='MiB'>16</memory>
-<os><type arch='x86_64' machine='pc'>hvm</type></os><devices>
+<os><type arch='x86_64' machine='pc'>hvm</type><loader type='rom'>%s</loader></os><devices>
 <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='%s'/><target dev='vda' bus='virtio'/></disk>
 <controller type='usb' model='none'/><memballoon model='none'/></devices></domain>`
 
-// withVMs calls use with the URI of a libvirt daemon that runs a VM on each image. The images have
-// no boot loader, so the guests stay idle and write nothing.
+// withVMs calls use with the URI of a libvirt daemon that runs a VM on each image. The firmware
+// only halts the processor, so the guests need no processor time and write nothing.
 func (s site) withVMs(ctx context.Context, use func(libvirt string) error) error {
 	return withTempDir("/tmp", func(dir string) error { // the paths of sockets must be short
 		daemon, stop, err := virttest.Launch(dir)
@@ -199,9 +200,15 @@ func (s site) withVMs(ctx context.Context, use func(libvirt string) error) error
 			}
 		}
 
+		const halt = 0xf4
+		firmware := filepath.Join(dir, "firmware")
+		if err := os.WriteFile(firmware, bytes.Repeat([]byte{halt}, 128<<10), 0o600); err != nil {
+			return err
+		}
+
 		for _, image := range s {
 			definition := filepath.Join(dir, "domain.xml")
-			if err := os.WriteFile(definition, fmt.Appendf(nil, siteDomain, serverOf(image), image), 0o600); err != nil {
+			if err := os.WriteFile(definition, fmt.Appendf(nil, siteDomain, serverOf(image), firmware, image), 0o600); err != nil {
 				return err
 			}
 			if _, err := daemon.TryVirsh("define " + definition + "; start " + serverOf(image)); err != nil {
