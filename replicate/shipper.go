@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/blocksample"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -58,6 +59,8 @@ type Options struct {
 	// FirstRoundLeft estimates the bytes of a machine's first round that have not reached the
 	// provider, including those that are not read yet. If it is nil, only the write log counts.
 	FirstRoundLeft func() int64
+	// FirstRoundSample returns a sample of the data of that round, or nil. It may itself be nil.
+	FirstRoundSample func() *blocksample.Sample
 
 	// Content reads the provider's points. It is needed for Overwrite, and when the gateway's copy
 	// is damaged.

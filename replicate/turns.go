@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate/blocksample"
 )
 
 // The provider finds a duplicate only among the blocks that it has ingested, so first copies that
@@ -32,8 +33,9 @@ type turnQueue struct {
 type turnTaker struct {
 	queue     *turnQueue
 	group     *intercept.Group
-	roundLeft func() int64 // see Options.FirstRoundLeft
-	throttled func() bool  // see Options.Throttled
+	roundLeft func() int64               // see Options.FirstRoundLeft
+	sample    func() *blocksample.Sample // see Options.FirstRoundSample
+	throttled func() bool                // see Options.Throttled
 	times     turnTimes
 	granted   chan struct{} // signalled when a turn begins
 	skips     atomic.Int64  // callers of SkipTurn that have not ended
@@ -52,6 +54,7 @@ func newTurnTaker(opt Options) *turnTaker {
 		queue:     &opt.Pool.turns,
 		group:     opt.Group,
 		roundLeft: opt.FirstRoundLeft,
+		sample:    opt.FirstRoundSample,
 		throttled: opt.Throttled,
 		times:     defaultTurnTimes,
 		granted:   make(chan struct{}, 1),
@@ -59,6 +62,9 @@ func newTurnTaker(opt Options) *turnTaker {
 
 	if t.roundLeft == nil {
 		t.roundLeft = func() int64 { return t.group.Pending().Bytes }
+	}
+	if t.sample == nil {
+		t.sample = func() *blocksample.Sample { return nil }
 	}
 	if t.throttled == nil {
 		t.throttled = func() bool { return false }
@@ -165,20 +171,39 @@ func (q *turnQueue) removeLocked(t *turnTaker) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(w *turnTaker) bool { return w == t })
 }
 
-// passLocked ends the holder's turn. The next is the smallest copy that is not resting, or else the
-// one that has rested longest.
-func (q *turnQueue) passLocked() {
-	q.holder = nil
+// nextLocked returns the smallest waiting copy that is not resting, or else the one that has rested
+// longest, or nil.
+func (q *turnQueue) nextLocked() *turnTaker {
 	if len(q.waiting) == 0 {
-		return
+		return nil
 	}
 
 	now := time.Now()
-	next := slices.MinFunc(q.waiting, func(a, b *turnTaker) int {
+	return slices.MinFunc(q.waiting, func(a, b *turnTaker) int {
 		return cmp.Or(cmp.Compare(a.restLeft(now), b.restLeft(now)), cmp.Compare(a.left, b.left))
 	})
-	q.grantLocked(next)
-	next.group.TurnChanged()
+}
+
+// passLocked ends the holder's turn.
+func (q *turnQueue) passLocked() {
+	q.holder = nil
+	if next := q.nextLocked(); next != nil {
+		q.grantLocked(next)
+		next.group.TurnChanged()
+	}
+}
+
+// sharedWithNext estimates how many of the n bytes that t has sent in its turn the next copy has too.
+// If nothing is known about the content, they all count.
+func (t *turnTaker) sharedWithNext(n int64) int64 {
+	t.queue.mu.Lock()
+	next := t.queue.nextLocked()
+	t.queue.mu.Unlock()
+
+	if next == nil {
+		return n
+	}
+	return min(n, int64(blocksample.Overlap(t.sample(), next.sample())*float64(next.bytesLeft())))
 }
 
 func (q *turnQueue) grantLocked(t *turnTaker) {

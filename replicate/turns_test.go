@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockref"
+	"github.com/weirstor/weir/replicate/blocksample"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target/backoff"
@@ -41,7 +42,7 @@ func newSite(t *testing.T) *site {
 	return &site{
 		t:        t,
 		pool:     NewPool(PoolOptions{}),
-		times:    turnTimes{poll: time.Millisecond, window: time.Hour, stuck: time.Hour, rest: time.Hour},
+		times:    turnTimes{poll: time.Millisecond, window: time.Hour, stuck: time.Hour, rest: time.Hour, ingest: time.Hour},
 		content:  rand.NewChaCha8([32]byte{byte(testenv.Seed(t))}),
 		ingested: map[leaf.Leaf]bool{},
 	}
@@ -83,6 +84,7 @@ type siteGroup struct {
 	rig  *rig
 	disk *intercept.Volume
 
+	sample    blocksample.Sample
 	roundLeft atomic.Int64
 	throttled atomic.Bool
 	blocked   atomic.Bool // uploads wait
@@ -131,6 +133,7 @@ func (g *siteGroup) protect(size int, local intercept.LocalCopy) *siteGroup {
 func (g *siteGroup) read(p []byte, off int64) *siteGroup {
 	for part := range slices.Chunk(p, 512<<10) {
 		g.site.must(g.disk.WriteAt(part, off, false))
+		g.sample.Add(part)
 		off += int64(len(part))
 	}
 	_, err := g.rig.group.Seal(g.site.t.Context(), "")
@@ -151,16 +154,17 @@ func (g *siteGroup) machine(content []byte, local intercept.LocalCopy) *siteGrou
 func (g *siteGroup) start() *siteGroup {
 	r := g.rig
 	r.ship = NewShipper(Options{
-		Group:          r.group,
-		GroupName:      g.name,
-		Provider:       g,
-		Content:        g.store,
-		Gateway:        r.gateway,
-		Logger:         slog.New(slog.DiscardHandler),
-		CheckEvery:     10 * time.Millisecond,
-		Pool:           g.site.pool,
-		Throttled:      g.throttled.Load,
-		FirstRoundLeft: g.roundLeft.Load,
+		Group:            r.group,
+		GroupName:        g.name,
+		Provider:         g,
+		Content:          g.store,
+		Gateway:          r.gateway,
+		Logger:           slog.New(slog.DiscardHandler),
+		CheckEvery:       10 * time.Millisecond,
+		Pool:             g.site.pool,
+		Throttled:        g.throttled.Load,
+		FirstRoundLeft:   g.roundLeft.Load,
+		FirstRoundSample: func() *blocksample.Sample { return &g.sample },
 	})
 	r.ship.turn.times = g.site.times
 
@@ -391,6 +395,38 @@ func TestTurnOutlastsAnOutageOfAllGroups(t *testing.T) {
 	}
 	if !endsAfter(defaultTurnTimes.stuck) {
 		t.Fatal("a holder that alone is stuck keeps its turn")
+	}
+}
+
+// The link would be idle while the node ingests a large machine, so only shared content is worth a wait.
+func TestWaitForTheIngestFollowsTheSharedContent(t *testing.T) {
+	const size = 2 << 20
+	for name, c := range map[string]struct {
+		common  int
+		adopted bool
+		want    int64
+	}{
+		"a clone":         {common: size, want: size},
+		"the same system": {common: size / 4, want: size / 4},
+		"another machine": {},
+		"unknown content": {adopted: true, want: size},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			content := s.noise(size)
+			holder := s.group("holder").machine(content, intercept.FullCopy).startBlocked()
+
+			next, own := s.group("next"), slices.Concat(content[:c.common], s.noise(2*size-c.common))
+			if c.adopted {
+				next.adopt(own).startWaiting()
+			} else {
+				next.machine(own, intercept.FullCopy).startWaiting()
+			}
+
+			if got := holder.rig.ship.turn.sharedWithNext(size); got != c.want {
+				t.Errorf("%d bytes count as shared, want %d", got, c.want)
+			}
+		})
 	}
 }
 

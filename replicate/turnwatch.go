@@ -16,6 +16,7 @@ type turnTimes struct {
 	window time.Duration // a holder that leaves the link unused for most of this time is slow
 	stuck  time.Duration // a holder without progress for this long is stuck; longer than reconnectDelayMax
 	rest   time.Duration // how long a slow or stuck copy lets all others go first
+	ingest time.Duration // how long the next turn waits for the ingest, however little it shares
 }
 
 var defaultTurnTimes = turnTimes{
@@ -23,6 +24,7 @@ var defaultTurnTimes = turnTimes{
 	window: 4 * time.Second,
 	stuck:  2 * reconnectDelayMax,
 	rest:   time.Minute,
+	ingest: 30 * time.Second,
 }
 
 const (
@@ -31,12 +33,6 @@ const (
 	// begins at the start of its disks, and needs that part last.
 	turnTailBytes = 16 << 20
 	turnTailShare = 8
-
-	// The next turn waits for the ingest for at most ingestPatience, plus the time that the bytes of
-	// the turn take at ingestRateMin bytes per second, up to ingestPatienceMax.
-	ingestPatience    = 30 * time.Second
-	ingestPatienceMax = 15 * time.Minute
-	ingestRateMin     = 16e6
 )
 
 // IngestWaiter is implemented by a Provider that ingests a point only after its commit.
@@ -66,7 +62,7 @@ func (s *Shipper) holdTurns(ctx context.Context) {
 
 // holdTurn watches one turn, and passes it on when it should end.
 func (s *Shipper) holdTurn(ctx context.Context) {
-	t, q := s.turn, s.turn.queue
+	t, q, began := s.turn, s.turn.queue, time.Now()
 	watch := newTurnWatch(t, s.observeTurn())
 	for backoff.Sleep(ctx, t.times.poll) == nil {
 		seen := s.observeTurn()
@@ -75,7 +71,7 @@ func (s *Shipper) holdTurn(ctx context.Context) {
 		q.mu.Unlock()
 
 		if ends {
-			s.awaitIngested(ctx, ingested.point, ingested.bytes-watch.start.bytes)
+			s.awaitIngested(ctx, ingested.point, ingested.bytes-watch.start.bytes, seen.at.Sub(began))
 			q.mu.Lock()
 			q.passLocked()
 			q.mu.Unlock()
@@ -84,16 +80,17 @@ func (s *Shipper) holdTurn(ctx context.Context) {
 	}
 }
 
-// awaitIngested waits until the provider has ingested p, up to which the turn has sent n bytes. If
-// that fails, the next copy merely finds fewer duplicates.
-func (s *Shipper) awaitIngested(ctx context.Context, p ident.Point, n int64) {
+// awaitIngested waits until the provider has ingested p, up to which the turn has sent n bytes in
+// the given time. The link is idle meanwhile, so it waits about as long as the next copy would need to
+// send the shared content again. If that is too short, the next copy merely finds fewer duplicates.
+func (s *Shipper) awaitIngested(ctx context.Context, p ident.Point, n int64, took time.Duration) {
 	waiter, ok := s.opt.Provider.(IngestWaiter)
 	if !ok || s.opt.SendAll || n <= 0 {
 		return
 	}
 
-	patience := ingestPatience + time.Duration(n/ingestRateMin)*time.Second
-	limited, cancel := context.WithTimeout(ctx, min(patience, ingestPatienceMax))
+	shared := float64(s.turn.sharedWithNext(n)) / float64(n)
+	limited, cancel := context.WithTimeout(ctx, s.turn.times.ingest+time.Duration(shared*float64(took)))
 	defer cancel()
 	if err := waiter.AwaitIngested(limited, p); err != nil && ctx.Err() == nil {
 		s.opt.Logger.Info("the next first copy begins before the provider has ingested this one", "err", err)

@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noshell"
 	"github.com/weirstor/weir/appliance/gateway/group"
-	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -26,6 +25,7 @@ import (
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/blocksample"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/release"
 	"github.com/weirstor/weir/target/shell"
@@ -493,9 +493,7 @@ func describeStore(n *raftstore.Node, dir string) *api.Store {
 func (s *Overview) firstCopySamples() map[string]*blocksample.Sample {
 	samples := map[string]*blocksample.Sample{}
 	for _, g := range s.groups.Serving() {
-		if p := g.Protector(); p != nil {
-			samples[g.Path.ID().String()] = p.FirstCopySample()
-		}
+		samples[g.Path.ID().String()] = g.FirstCopySample()
 	}
 	return samples
 }

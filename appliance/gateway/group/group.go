@@ -266,8 +266,9 @@ func (g *Group) startShipper() error {
 		Waiting:      g.Home.Traffic.Waiting,
 		Logger:       g.Proc.Log.With("component", "replicate", "group", g.Name),
 
-		Throttled:      g.throttledByOwnLimit,
-		FirstRoundLeft: g.firstRoundLeft,
+		Throttled:        g.throttledByOwnLimit,
+		FirstRoundLeft:   g.firstRoundLeft,
+		FirstRoundSample: g.FirstCopySample,
 	})
 
 	g.Home.Traffic.SetPriority(g.Shipper.Priority)

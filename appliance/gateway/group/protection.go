@@ -7,9 +7,9 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/gateway/gate"
-	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/blocksample"
 	"github.com/weirstor/weir/target/shell"
 )
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate/blocksample"
 )
 
 // Turn returns the place of the group's first copy among those of the gateway.
@@ -42,6 +43,14 @@ func (g *Group) firstRoundLeft() int64 {
 		return p.FirstCopyLeft()
 	}
 	return 0
+}
+
+// FirstCopySample is Protector.FirstCopySample, and returns nil for a group of volumes.
+func (g *Group) FirstCopySample() *blocksample.Sample {
+	if p := g.Protector(); p != nil {
+		return p.FirstCopySample()
+	}
+	return nil
 }
 
 // skipTurn is replicate.Shipper.SkipTurn, and does nothing if replication is off.

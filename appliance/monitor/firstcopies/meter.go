@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/blocksample"
+	"github.com/weirstor/weir/replicate/blocksample"
 )
 
 // The rate is that of the latest half of the time so far, within these bounds. That evens out the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/blocksample"
+	"github.com/weirstor/weir/replicate/blocksample"
 )
 
 // disk is a machine or an adopted disk. Its empty space lies behind its data.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/blocksample"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/blocksample"
 )
 
 // estimateAfter is how long a round must have run before its rate says anything.

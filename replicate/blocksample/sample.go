@@ -69,3 +69,24 @@ func Duplicates(samples []*Sample) []int64 {
 	}
 	return out
 }
+
+// Overlap estimates the fraction of the bytes of later that are duplicates only because of earlier.
+// It returns 1 if either sample is nil or empty.
+func Overlap(earlier, later *Sample) float64 {
+	if earlier.size() == 0 || later.size() == 0 {
+		return 1
+	}
+
+	alone, both := Duplicates([]*Sample{later})[0], Duplicates([]*Sample{earlier, later})[1]
+	return float64(max(both-alone, 0)) / float64(later.size())
+}
+
+func (s *Sample) size() int64 {
+	if s == nil {
+		return 0
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes
+}
