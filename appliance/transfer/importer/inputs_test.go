@@ -3,7 +3,9 @@ package importer
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/tests/testenv"
@@ -186,6 +188,31 @@ func TestTruncatedDiskIsRefused(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestTruncatedExportIsRefused(t *testing.T) {
+	testenv.Need(t, "mkfs.ext4", "qemu-nbd")
+	s := newSample(t)
+	s.sh(t, "mkfs.ext4 -q d 25M; truncate -s 12M d")
+
+	socket := filepath.Join(s.dir, "s")
+	server := exec.CommandContext(t.Context(), "qemu-nbd", "--persistent", "--shared=2", "-f", "raw", "-k", socket, filepath.Join(s.dir, "d"))
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() })
+
+	uri := "nbd+unix:///?socket=" + socket
+	testenv.Eventually(t, "the export is accepted with its format", func() error {
+		src, err := Open(t.Context(), uri, "raw", false)
+		if err != nil {
+			return err
+		}
+		return src.Close()
+	})
+	if _, err := Open(t.Context(), uri, "", false); err == nil || !strings.Contains(err.Error(), "only a part of a disk") {
+		t.Errorf("without its format: %v", err)
 	}
 }
 

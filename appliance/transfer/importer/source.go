@@ -82,6 +82,19 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 		return nil, fmt.Errorf("%w: format %q is none of%s", ErrSource, format, strings.Join(Formats, " "))
 	}
 
+	src, err := o.open(ctx, place)
+	if err != nil || format != "" || o.Verified {
+		return src, err
+	}
+	if err := checkComplete(place, src); err != nil {
+		return nil, errors.Join(err, src.Close())
+	}
+	return src, nil
+}
+
+// open is Open without the check of the disk's size.
+func (o Options) open(ctx context.Context, place string) (Source, error) {
+	format := o.Format
 	if strings.Contains(place, "://") || strings.HasPrefix(place, "nbd") {
 		if format != "" && format != "raw" {
 			return nil, fmt.Errorf("%w: an NBD export is always raw, not %s", ErrSource, format)
@@ -93,19 +106,6 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 		return nil, fmt.Errorf("%w: %q is neither an NBD URI nor an absolute path", ErrSource, place)
 	}
 
-	src, err := o.openLocal(ctx, place)
-	if err != nil || format != "" || o.Verified {
-		return src, err
-	}
-	if err := checkComplete(place, src); err != nil {
-		return nil, errors.Join(err, src.Close())
-	}
-	return src, nil
-}
-
-// openLocal is Open for an absolute path, without the check of the disk's size.
-func (o Options) openLocal(ctx context.Context, place string) (Source, error) {
-	format := o.Format
 	place, member := Split(place)
 	if flatPart.MatchString(cmp.Or(member, place)) && format == "" {
 		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(cmp.Or(member, place)))
