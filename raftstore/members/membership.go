@@ -227,6 +227,13 @@ func (ms *Membership) InitCluster() error {
 		return err
 	}
 
+	// An old cluster continues without a minimum. That is stored as a choice, because the leaf key
+	// will hide the cluster's age.
+	if ms.opt.WasPrivate && consensus.View(ms.raft, (*meta.State).PredatesMinimum) {
+		_, err := ms.raft.Propose(&meta.SetMinimumRetention{})
+		return err
+	}
+
 	// The leader serves no gateway before this returns, so no group is ever without the minimum.
 	isDue := consensus.View(ms.raft, func(s *meta.State) bool { return s.AwaitsMinimum(ms.opt.WasPrivate) })
 	if ms.opt.MinimumDays == 0 || !isDue {

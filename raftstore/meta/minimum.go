@@ -39,6 +39,12 @@ func (s *State) AwaitsMinimum(wasPrivate bool) bool {
 	return s.minimum.version == 0 && (wasPrivate || !isUsed)
 }
 
+// PredatesMinimum reports whether a release before 0.9.0 has used the cluster, and no later one has.
+// Those give a cluster its leaf key with the first group.
+func (s *State) PredatesMinimum() bool {
+	return s.minimum.version == 0 && s.leafKey.IsZero() && !s.AwaitsMinimum(false)
+}
+
 // SetMinimumRetention sets the minimum retention of all present and future groups. A longer one
 // also locks points of the past days.
 type SetMinimumRetention struct {

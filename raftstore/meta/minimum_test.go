@@ -45,6 +45,20 @@ func TestMinimumKeepsEachHourAndIsBounded(t *testing.T) {
 	}
 }
 
+// A cluster of a release before 0.9.0 has groups, but no leaf key. Once it has a value, neither the key
+// nor listening brings the default.
+func TestOldClusterAwaitsNoMinimum(t *testing.T) {
+	c := upgraded(t, Rule{Last: 1})
+	if !c.s.PredatesMinimum() {
+		t.Fatal("a used cluster without a leaf key counts as new")
+	}
+
+	c.must(&SetMinimumRetention{})
+	if c.s.PredatesMinimum() || c.s.AwaitsMinimum(true) {
+		t.Error("the choice is not stored")
+	}
+}
+
 func TestMinimumLocksThePastDays(t *testing.T) {
 	c := upgraded(t, Rule{Last: 1})
 	var daily []Entry

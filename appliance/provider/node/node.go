@@ -213,8 +213,9 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 	if opt.Bootstrap = len(members) <= 1; !opt.Bootstrap {
 		opt.Join = members
 	}
+
+	opt.WasPrivate = len(members) == 0
 	if cfg.Listens() {
-		opt.WasPrivate = len(members) == 0
 		return nil
 	}
 
