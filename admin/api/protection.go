@@ -14,6 +14,7 @@ const (
 	ProtectionWaiting   = "waiting"    // no protector has begun a round yet
 	ProtectionFirstCopy = "first-copy" // there is no recovery point yet
 	ProtectionActive    = "protected"
+	ProtectionAtRisk    = "at-risk"   // rounds succeed, but a disk is neither copied nor excluded
 	ProtectionComparing = "comparing" // change tracking was lost, so the disks are read in full
 	ProtectionFailing   = "failing"   // the latest round failed
 	ProtectionOffline   = "offline"   // the protector does not report
@@ -45,7 +46,7 @@ type Protection struct {
 	Machine string `json:"machine" doc:"also the name of its group"`
 	VMName  string `json:"vm_name,omitempty" doc:"the present name of its VM, if that differs"`
 	ProtectionSettings
-	State    string  `json:"state" enum:"waiting,first-copy,protected,comparing,failing,offline,stopped,promoted,shut-off,paused"`
+	State    string  `json:"state" enum:"waiting,first-copy,protected,comparing,failing,offline,stopped,promoted,shut-off,paused,at-risk"`
 	Reason   string  `json:"reason,omitempty" doc:"why there is no newer recovery point"`
 	Overdue  bool    `json:"overdue" doc:"the newest recovery point is older than the group's RPO allows"`
 	Point    *Point  `json:"point,omitempty" doc:"the newest recovery point; absent until the provider has the first copy"`

@@ -21,6 +21,8 @@ func (s Status) Protections() (list []Protection) {
 func (p Protection) StateText() string {
 	text := strings.ReplaceAll(p.State, "-", " ")
 	switch r := p.Round; {
+	case p.State == ProtectionShutOff && len(p.Uncopied) > 0:
+		return "shut off, at risk"
 	case (p.State == ProtectionActive || p.State == ProtectionShutOff) && p.Overdue:
 		return "behind"
 	case p.FirstCopy != nil:

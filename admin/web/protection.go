@@ -33,7 +33,7 @@ func machineLabel(g api.Group) stateLabel {
 		return stateLabel{"bad", "Not protected: " + p.StateText()}
 	case p.Failing(), p.State == api.ProtectionPaused:
 		return stateLabel{"warn", "No new recovery points: " + p.StateText()}
-	case g.Recovery.Health().State != api.HealthOK:
+	case p.State == api.ProtectionAtRisk, g.Recovery.Health().State != api.HealthOK:
 		return stateLabel{"warn", "At risk"}
 	case p.State == api.ProtectionComparing:
 		return stateLabel{"busy", "Protected; " + p.StateText()}

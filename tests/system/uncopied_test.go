@@ -29,6 +29,7 @@ func TestUncopiedDiskPreventsCutover(t *testing.T) {
 
 	p.weir("snapshot", "create", "web-hda@partial")
 	p.await("the disk is reported", func(s api.Protection) bool { return len(s.Uncopied) == 1 })
+	wants(t, p.weir("protect", "list"), "at risk")
 	wants(t, p.weir("machine", "show", "web"), string(api.MachineAtRisk), refusal)
 	wants(t, declined(t, ctx, p.gateway, 5, "migrate", "cutover", "web"), "the destination would lack a disk", refusal)
 

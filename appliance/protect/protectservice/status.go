@@ -195,6 +195,10 @@ func (m *machine) describeSource() api.Protection {
 		out.State = api.ProtectionActive
 	}
 
+	if out.State == api.ProtectionActive && len(out.Uncopied) > 0 {
+		out.State, out.Reason = api.ProtectionAtRisk, "one of its disks is neither copied nor excluded"
+	}
+
 	m.describeChecks(&out, now)
 	if m.invalid == nil {
 		out.CopyWarnings = m.copyWarnings
