@@ -40,17 +40,20 @@ parts_mount; lvm_mount; grep 'files ext4 noexec,_netdev,.* 0 2$' /etc/fstab; cp 
 as_wanted() { cmp /etc/fstab /wanted; at '/srv/my files' noexec; at /srv/db noatime; grep -x "$1" /srv/db/note; }
 as_wanted first
 
+echo "STEP the steps are repeated"
+parts_login; parts_mount; lvm_login; lvm_mount; as_wanted first
+
 echo "STEP a disk in use stays attached"
 exec 7>/srv/db/open; no lvm_detach; exec 7>&-; as_wanted first
 
 echo "STEP a planned move"
 echo unsynced >/srv/db/note
-parts_detach; lvm_detach
+parts_detach; lvm_detach; parts_detach; lvm_detach
 no grep -v '^#' /etc/fstab; no test -e /dev/mapper/vg-db; no iscsiadm -m session
 lvm_login; parts_login; lvm_mount; parts_mount; as_wanted unsynced
 
 echo "STEP a failover"
-sync; parts_remove; lvm_remove
+sync; parts_remove; lvm_remove; parts_remove; lvm_remove
 no grep /srv /proc/mounts; no test -e /dev/mapper/vg-db
 parts_login; lvm_login; parts_mount; lvm_mount; as_wanted unsynced
 
@@ -63,24 +66,30 @@ no lvm_mount 2>/advice; grep '^/dev/mapper/vg-logs DIRECTORY auto _netdev' /advi
 echo "STEP the line of another disk with the same label"
 umount '/srv/my files'; mount -t tmpfs original '/srv/my files'
 printf '%s\n' 'LABEL=files /srv/my\040files ext4 defaults 0 2' | tee /wanted >/etc/fstab
-parts_clone; at /mnt/parts@c /dev/sd.1; umount /mnt/parts@c
+parts_clone; parts_clone; at /mnt/parts@c /dev/sd.1; umount /mnt/parts@c
 parts_detach; cmp /etc/fstab /wanted; at '/srv/my files' original
+
+echo "STEP an empty volume and a point, twice"
+empty_login; empty_format; empty_mount; echo kept >/mnt/empty/note
+empty_login; empty_format; empty_mount; grep kept /mnt/empty/note; test "$(grep -c /mnt/empty /etc/fstab)" = 1
+umount /mnt/empty
+empty_point; empty_point; test "$(grep -c /mnt/empty@p /proc/mounts)" = 1; grep kept /mnt/empty@p/note
 echo "STEP done"
 `
 
 // The printed steps mount a partition and a logical volume, and keep the administrator's lines in
-// /etc/fstab through a planned move and a failover.
+// /etc/fstab through a planned move and a failover. Each step can be repeated.
 //
 //weir:full-only
 func TestPrintedStepsKeepMounts(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox", "multipath", "lvm", "sfdisk")
 	ctx := testContext(t, 15*time.Minute)
 	addr := testenv.Address(t)
-	d := start(t, ctx, upSpec(t, "--volume", "parts:16M", "--volume", "lvm:32M",
+	d := start(t, ctx, upSpec(t, "--volume", "parts:16M", "--volume", "lvm:32M", "--volume", "empty:16M",
 		"--iscsi", addr, "--iscsi-portals", "10.0.2.2:"+portOf(t, addr)))
 
 	var functions strings.Builder
-	for _, name := range []string{"parts", "lvm"} {
+	for _, name := range []string{"parts", "lvm", "empty"} {
 		v, err := d.Client.Volume(ctx, name)
 		if err != nil {
 			t.Fatal(err)
@@ -90,6 +99,13 @@ func TestPrintedStepsKeepMounts(t *testing.T) {
 		steps := findRecipe(t, hostconfig.AttachVolume(name, v, api.Access{}), on)
 		moved := findRecipe(t, hostconfig.AttachServedVolume(api.ServedVolume{Name: name, Attach: v.Attach}), on)
 		clone := findRecipe(t, hostconfig.AttachWritableClone(name+"@c", "", v, api.Access{}), on) // at the volume's own target
+		if name == "empty" {
+			steps = findRecipe(t, hostconfig.AttachEmptyVolume(name, v, api.Access{}), on)
+			point := findRecipe(t, hostconfig.AttachPoint(name+"@p", "", v, api.Access{}), on)
+			functions.WriteString(shellFunction(name+"_format", steps.Format))
+			functions.WriteString(shellFunction(name+"_point", point.Mount))
+		}
+
 		functions.WriteString(shellFunction(name+"_clone", clone.Mount))
 		functions.WriteString(shellFunction(name+"_login", steps.Lines))
 		functions.WriteString(shellFunction(name+"_mount", steps.Mount))
@@ -99,12 +115,13 @@ func TestPrintedStepsKeepMounts(t *testing.T) {
 
 	r := multipathRecipe(t) // for its udev
 	r.Kernel = guest.Default.Kernel
-	r.Modules = slices.Concat(guest.Default.Modules, []string{"dm-mod"})
-	r.Programs = slices.Concat(r.Programs, []string{"dash", "mount", "umount", "blkid", "lsblk", "findmnt", "find", "sfdisk", "lvm"})
+	r.Modules = slices.Concat(guest.Default.Modules, []string{"dm-mod", "dm-snapshot", "loop"})
+	r.Programs = slices.Concat(r.Programs, []string{"dash", "mount", "umount", "blkid", "lsblk", "findmnt", "find", "sfdisk", "lvm", "losetup"})
 	r.Packages = slices.Concat(r.Packages, []string{"dash", "mount", "util-linux", "findutils", "fdisk", "lvm2"})
 
 	// The shell of busybox would prefer its own mount and blkid.
 	script := fmt.Sprintf(`for c in pvs vgcreate vgchange lvcreate; do ln -s /usr/sbin/lvm /usr/sbin/$c; done
+printf '#!/bin/sh\nexec mke2fs -qt ext4 "$@"\n' >/usr/sbin/mkfs.ext4; chmod +x /usr/sbin/mkfs.ext4; mkdir -p /var/tmp
 cat >/steps <<'END'
 %s%s
 END

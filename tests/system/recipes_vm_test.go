@@ -197,7 +197,7 @@ func TestPrintedStepsOfLibvirt(t *testing.T) {
 
 		h.must(<-written)
 		host.Virsh(t, "destroy", "DOMAIN") // no guest acknowledges the removal of a disk here
-		h.bash(slices.Concat(r.Detach, secret.Detach, secret.Detach)...)
+		h.bash(slices.Repeat(slices.Concat(r.Detach, secret.Detach), 2)...)
 		h.awaitSessions()
 
 		if left := host.Virsh(t, "dumpxml", "DOMAIN") + host.Virsh(t, "secret-list"); strings.Contains(left, "iscsi") {

@@ -219,12 +219,13 @@ func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) api.AttachRe
 		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
 
+	const detach = "! virsh domblklist DOMAIN | grep -q '^ *vdb ' || virsh detach-disk DOMAIN vdb "
 	r := api.AttachRecipe{ID: "libvirt", On: on}
-	r.Detach = []string{"# DOMAIN is the VM's name. Unmount the disk in the guest first.", "virsh detach-disk DOMAIN vdb --persistent"}
+	r.Detach = []string{"# DOMAIN is the VM's name. Unmount the disk in the guest first.", detach + "--persistent"}
 	if a.outdated {
 		r.Detach = []string{"# DOMAIN is the VM's name, and vdb is its old disk. The first command powers the VM off.",
 			"# The second one deletes a saved state, which has the old disk's cache. Do not restore a file from virsh save.",
-			"virsh destroy DOMAIN", "virsh managedsave-remove DOMAIN", "virsh detach-disk DOMAIN vdb --config"}
+			`[ "$(virsh domid DOMAIN)" = - ] || virsh destroy DOMAIN`, "virsh managedsave-remove DOMAIN", detach + "--config"}
 	}
 
 	if text, err := d.Marshal(); err == nil {

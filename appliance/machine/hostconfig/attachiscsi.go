@@ -98,7 +98,7 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		sessions + " | Get-Disk | Set-Disk -IsOffline $true",
 		logins + " | ForEach-Object { iscsicli RemovePersistentTarget" +
 			" $_.InitiatorInstance $_.TargetName $_.InitiatorPortNumber $_.TargetPortal.Address $_.TargetPortal.Port }",
-		"Disconnect-IscsiTarget -NodeAddress " + name + " -Confirm:$false",
+		"if (" + sessions + ") { Disconnect-IscsiTarget -NodeAddress " + name + " -Confirm:$false }",
 		"iscsicli RemoveTarget " + name,
 	}
 
@@ -116,7 +116,7 @@ func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
 		connect += " -AuthenticationType " + kind + " -ChapUsername " + shell.PowerShell(a.user) + " -ChapSecret " + secretInPowerShell(a.user)
 	}
 
-	r.Lines = append(r.Lines, connect)
+	r.Lines = append(r.Lines, "if (-not ("+sessions+")) { "+connect+" }")
 	if a.isEmpty { // one pipeline, so that no command runs unless this target has a session and a disk without partitions
 		r.Format = []string{sessions +
 			" | Select-Object -First 1 | Get-Disk | Where-Object PartitionStyle -eq RAW | Initialize-Disk -PartitionStyle GPT -PassThru" +

@@ -55,9 +55,9 @@ func (a *attachment) linuxOverNBD(gateway, export string) api.AttachRecipe {
 // detachLinuxNBD returns the commands that detach the instance name of weir-attach@.service.
 func (a *attachment) detachLinuxNBD(name string) []string {
 	const variables = `dir=/mnt/$1 disk=/run/weir-attach/$1/disk unit=weir-attach@$1`
-	const force = `weir volume detach --force "$disk"` // ends the requests that wait for the gateway
+	const force = `[ ! -e "$disk" ] || weir volume detach --force "$disk"` // ends the requests that wait for the gateway
 	const disable = `systemctl disable --now "$unit"`
-	const removeSettings = `rm "/etc/weir/attach-$1.conf"`
+	const removeSettings = `rm -f "/etc/weir/attach-$1.conf"`
 
 	find := append([]string{variables}, findEntries(`"$unit.service"`)...)
 	if a.outdated {

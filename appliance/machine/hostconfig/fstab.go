@@ -86,7 +86,7 @@ func (e fstabEntry) mountEmpty(device, checked string) []string {
 		recipe.EndFstabLine,
 		"cut -d ' ' -f 1 /etc/fstab | grep -qxF " + device + ` || printf '%s %s\n' ` + checked + " " + shell.Word(rest) + " >> /etc/fstab",
 		withSystemd("systemctl daemon-reload"),
-		"mkdir -p " + shell.Word(e.dir) + " && mount " + checked,
+		"mkdir -p " + shell.Word(e.dir) + " && { findmnt -S " + checked + " || mount " + checked + "; }",
 	}
 }
 

@@ -1,6 +1,7 @@
 package hostconfig
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -69,15 +70,24 @@ func (a *attachment) mountPoint(findDisk, dir string) []string {
 	if !a.readOnly {
 		return append(find,
 			"# Absolute paths in links and settings on the clone lead to the live data. Start its services only on another host.",
-			"mkdir -p "+dir+` && mount "$disk" `+dir)
+			mountOnce("", `"$disk"`, dir))
 	}
 
+	overlay := "/dev/mapper/" + a.overlayName()
 	return append(find,
 		"# The file system must replay its journal. These commands keep those writes in a temporary file on this host.",
-		`file=$(mktemp -p /var/tmp); truncate -s 4G "$file"; loop=$(losetup --find --show "$file"); rm "$file"`,
-		"dmsetup create "+a.overlayName()+` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; `+
+		"if [ ! -e "+overlay+" ]; then",
+		`  file=$(mktemp -p /var/tmp); truncate -s 4G "$file"; loop=$(losetup --find --show "$file"); rm "$file"`,
+		"  dmsetup create "+a.overlayName()+` --table "0 $(blockdev --getsz "$disk") snapshot $disk $loop N 8"; `+
 			`losetup --detach "$loop"`,
-		"mkdir -p "+dir+" && mount -o ro /dev/mapper/"+a.overlayName()+" "+dir)
+		"fi",
+		mountOnce("-o ro ", overlay, dir))
+}
+
+// mountOnce returns a command that mounts a device, unless that is mounted there already. Both are
+// shell words.
+func mountOnce(options, device, dir string) string {
+	return fmt.Sprintf("mkdir -p %[3]s && { findmnt -S %[2]s -M %[3]s || mount %[1]s%[2]s %[3]s; }", options, device, dir)
 }
 
 // overlayName returns the name of the snapshot device of mountPoint. It needs no quoting.

@@ -14,6 +14,13 @@ import (
 const loginNote = "# If the login waits, check the address and the firewall. " +
 	"If it is refused, the gateway's events say why."
 
+// These suffixes let a command of iscsiadm be repeated. They accept its exit codes ISCSI_ERR_SESS_EXISTS
+// and ISCSI_ERR_NO_OBJS_FOUND; see iscsiadm(8).
+const (
+	orLoggedIn = " || [ $? = 15 ]"
+	orGone     = " || [ $? = 21 ]"
+)
+
 func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	node := iscsiNodes(iqn) + " -p " + shell.Word(u.Host)
 	r := api.AttachRecipe{
@@ -43,7 +50,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 		set("startup", "manual")
 	}
 
-	r.Lines = append(r.Lines, loginNote, node+" --login")
+	r.Lines = append(r.Lines, loginNote, node+" --login"+orLoggedIn)
 	if !a.isPoint {
 		set("startup", "automatic")
 	}
@@ -95,7 +102,7 @@ func (a *attachment) detachOpenISCSI(iqn string) []string {
 	}
 	findMap = append(findMap, findEntries(`"`+loginUnitOf("$target")+`"`)...)
 
-	logout := []string{`iscsiadm -m node -T "$target" --logout`, `iscsiadm -m node -T "$target" -o delete`}
+	logout := []string{`iscsiadm -m node -T "$target" --logout` + orGone, `iscsiadm -m node -T "$target" -o delete` + orGone}
 	base, _ := iscsi.CutGeneration(iqn) // the host may use an earlier generation
 	arguments := []string{"/mnt/" + a.export, base}
 	if !a.outdated {

@@ -53,7 +53,7 @@ func TestVolumesShareSteps(t *testing.T) {
 		kind  recipe.Kind
 		count map[string]int
 	}{
-		{recipe.Attach, recipe.LinuxISCSI, map[string]int{"[Unit]": 1, "tail -c 1": 1, "-o new": 2, "mkfs": 2, "--logout\n": 0}},
+		{recipe.Attach, recipe.LinuxISCSI, map[string]int{"[Unit]": 1, "tail -c 1": 1, "-o new": 2, "mkfs": 2, "--logout ||": 0}},
 		{recipe.Attach, recipe.Multipath, map[string]int{"[Unit]": 1, "no_path_retry": 1, "-o new": 2, "dm-uuid": 2, "wwn-": 0}},
 		{recipe.Attach, recipe.Windows, map[string]int{"Start-Service": 1, "Connect-IscsiTarget": 2}},
 		{recipe.Attach, recipe.ESXi, map[string]int{"--enabled=true": 1, "statictarget add": 2}},
