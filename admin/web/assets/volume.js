@@ -28,6 +28,7 @@
     const rules = JSON.parse(form.dataset.rules);
     const secret = Array.from(crypto.getRandomValues(new Uint8Array(16)), (n) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[n % 32]).join("");
     rules.users[0].secret = secret;
+    rules.keep_sessions = form.elements.keep_sessions.checked;
     form.elements.rules.value = JSON.stringify(rules);
     pendingSecret = { volume: form.dataset.volume, secret };
   }

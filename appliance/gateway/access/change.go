@@ -180,7 +180,7 @@ func errWouldDisconnect(sessions []*Session) error {
 		clients = append(clients, fmt.Sprintf("%s from %s", p.Client, p.Name))
 	}
 	return api.Advise(fmt.Errorf("%w: it would disconnect %s", ErrConflict, strings.Join(clients, ", ")),
-		"nothing was changed. Admit these hosts too, or add --yes to disconnect them")
+		"nothing was changed. Admit these hosts too. To disconnect them instead, add --yes, or in the console clear \"Keep connected hosts\"")
 }
 
 // disconnectLocked disconnects the sessions that r excludes, and returns their IDs.

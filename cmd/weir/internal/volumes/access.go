@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
@@ -64,18 +63,14 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			}
 
 			a.Protocols, a.Warning = nil, ""
-			if !cli.HasYes(c) {
-				a.KeepSessions = new(true)
-			}
-
-			a, err = d.SetAccess(c.Context(), args[0], a)
+			a, err = setAccess(c, d, args[0], a)
 			warnOfBypass(c, r, args[0], a)
 			return a, err
 		}, showAccess),
 	}
 
 	p := set.Flags()
-	p.Bool("yes", false, "disconnect the hosts that the new rules do not admit")
+	p.Bool("yes", false, disconnectUsage)
 	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, unix for the Unix sockets, or all; may be repeated")
 	p.StringArrayVar(&f.initiators, "initiator", nil, "iSCSI `NAME[,ro]` of an initiator; may be repeated")
 	p.StringArrayVar(&f.users, "user", nil, "CHAP user `NAME[,ro][=FILE]` with its secret in a file; may be repeated")
@@ -85,15 +80,33 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
 	p.Var(&f.requireAuth, "require-auth", "off: with --user or --tls, let the listed hosts use the protocol that can check neither")
 
-	c.AddCommand(set,
-		showAccessCommand(r),
-		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{
-			Use:         "clear",
-			Short:       "Remove all access rules, which closes the volume to other computers and users",
-			Example:     "  weir volume access clear web",
-			Annotations: cli.Properties{Target: cli.TheServer, Destructive: true}.Annotations(),
-		}))
+	c.AddCommand(set, showAccessCommand(r), clearAccessCommand(r))
+	return c
+}
 
+const disconnectUsage = "disconnect the hosts that the new rules do not admit"
+
+// setAccess replaces the rules. Without --yes, the daemon names the hosts that it would disconnect.
+func setAccess(c *cobra.Command, d *client.Client, volume string, a api.Access) (api.Access, error) {
+	if !cli.HasYes(c) {
+		a.KeepSessions = new(true)
+	}
+	return d.SetAccess(c.Context(), volume, a)
+}
+
+func clearAccessCommand(r *cli.Remote) *cobra.Command {
+	c := &cobra.Command{
+		Use:         "clear VOLUME",
+		Short:       "Remove all access rules, which closes the volume to other computers and users",
+		Args:        cobra.ExactArgs(1),
+		Example:     "  weir volume access clear web",
+		Annotations: cli.Properties{Target: cli.TheServer, Destructive: true}.Annotations(),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
+			return setAccess(c, d, args[0], api.Access{})
+		}, showAccess),
+	}
+
+	c.Flags().Bool("yes", false, disconnectUsage)
 	return c
 }
 
