@@ -162,9 +162,6 @@ func TestAccessRules(t *testing.T) {
 	if one.WriteAt(block, 0, false) != nil || two.ReadAt(block, 0) != nil || two.WriteAt(block, 0, false) == nil {
 		t.Error("one shall write, two shall only read")
 	}
-	if c, err := client.Dial(s.Addresses().NBD, "v"); err == nil {
-		t.Error("the NBD server lets in where only iSCSI has rules", c.Close())
-	}
 
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostTwo}}})
 	if one.WriteAt(block, 0, false) == nil || two.ReadAt(block, 0) == nil {
@@ -206,6 +203,25 @@ func TestRulesKeepSessions(t *testing.T) {
 	if err := host.WriteAt(make([]byte, 512), 0, false); err != nil {
 		t.Error(err)
 	}
+}
+
+// The rules for hosts keep the administrator neither from a volume with a secret, nor from the clones
+// on which a node runs machines.
+func TestRulesLockOutNoRecovery(t *testing.T) {
+	s, ok := oneVolumeSystem(t), ending(t, nil)
+	rules := api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.0/24"}}}
+	ok(s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "good"))
+	ok(s.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: "good", Name: "test", Writable: true}))
+
+	rule(t, s, rules)
+	ok(nil, dial(t, s, "v@test").Close())
+	if c, err := client.Dial(s.Addresses().NBD, "v"); err == nil {
+		t.Error("the list of hosts does not apply to the volume", c.Close())
+	}
+
+	rules.Users = []api.AccessUser{{Name: "alice", Secret: "a secret of the test"}}
+	rule(t, s, rules)
+	ok(nil, dial(t, s, "v").Close())
 }
 
 // NBD that is open beside a secret raises the alert until an operator confirms that.
@@ -251,7 +267,7 @@ func TestRulesOfPoints(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostOne}}})
+	rule(t, s, api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}})
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
@@ -260,6 +276,7 @@ func TestRulesOfPoints(t *testing.T) {
 		t.Error("a point is open where its volume is not", n.Close())
 	}
 
+	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostOne}}})
 	for _, name := range []string{"v@one", "v:point:one", "V:Point:ONE"} {
 		for host, want := range map[string]bool{hostOne: true, hostTwo: false} {
 			i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN(name), initiator.Options{Name: host})

@@ -19,7 +19,6 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
-	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -51,8 +50,8 @@ func checkCHAP(t *testing.T, s *System, volume, secret string) {
 	if _, err := loginTo(t, s, volume, hostOne, ""); err == nil {
 		t.Fatalf("%s admits an initiator without the secret", volume)
 	}
-	if c, err := client.Dial(s.Addresses().NBD, volume); err == nil {
-		t.Fatalf("%s is open over NBD: %v", volume, c.Close())
+	if rules, err := s.frontends.Access(t.Context(), volume); err != nil || rules.Admits(api.ProtocolNBD) {
+		t.Fatalf("%s is open to hosts over NBD: %+v, %v", volume, rules, err)
 	}
 
 	for _, host := range []string{hostOne, hostTwo} {

@@ -32,6 +32,9 @@ func (s *System) LeavePair() error {
 	return s.applyPairing()
 }
 
+// CloseNamesIfForced implements pair.Gateway.
+func (s *System) CloseNamesIfForced() error { return s.shared.CloseNamesIfForced() }
+
 func (s *System) applyPairing() error {
 	s.shared.ApplyLogBudget()
 	return s.frontends.SaveReservations()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
@@ -90,33 +89,42 @@ func (s *Supervisor) checkSwitch(check func(*snapshot) error) error {
 }
 
 // LostWritesFile in Options.Dir means that Force may have given up writes that hosts may have cached.
-// The gateway removes it when it has recorded those hosts as stale.
+// The gateway removes it when it has refused those hosts.
 const LostWritesFile = "lost-writes"
 
 // Force makes this member the primary without the witness. The gateway's audit log gets the entry
 // by once the gateway has started.
 func (s *Supervisor) Force(by api.AuditEntry) error {
+	if err := s.force(by); err != nil {
+		return err
+	}
+	if t := s.seen.Load().turn; t.Primary && t.isStarted() {
+		return t.gateway.CloseNamesIfForced()
+	}
+	return nil
+}
+
+func (s *Supervisor) force(by api.AuditEntry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	if !s.state.isMember() {
 		return errSingle
 	}
+	if err := s.machine.CanForce(); err != nil {
+		return refusal(err)
+	}
 
-	// The mark precedes the step, so that no crash lets the gateway serve this copy without it.
-	marker := filepath.Join(s.opt.Dir, LostWritesFile)
-	losesWrites := s.machine.View().MayLackWrites()
-	if losesWrites {
-		if err := durable.Replace(marker, nil); err != nil {
+	// Unless this member was alone, only the witness knows whether its partner has continued. The mark
+	// precedes the step, so that no crash lets the gateway serve this copy without it.
+	if s.machine.View().State != vote.Alone {
+		if err := durable.Replace(filepath.Join(s.opt.Dir, LostWritesFile), nil); err != nil {
 			return err
 		}
 	}
 
 	step, err := s.machine.Force()
 	if err != nil {
-		if losesWrites {
-			_ = os.Remove(marker) // at worst, the hosts must be attached again after the next takeover
-		}
 		return refusal(err)
 	}
 	if !s.turn.Primary {

@@ -27,6 +27,8 @@ type Gateway interface {
 	ListenAt(netip.Addr) error
 	// Sessions lists the hosts that are attached.
 	Sessions() []api.Session
+	// CloseNamesIfForced acts on LostWritesFile. The gateway also does that before each login.
+	CloseNamesIfForced() error
 	// Audit records a change that did not come through the gateway's API.
 	Audit(api.AuditEntry)
 

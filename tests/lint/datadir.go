@@ -38,7 +38,7 @@ var directWriters = map[string][]string{
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/restore/vmrestore",
 		"appliance/internal/daemon/adminport/port.go", "appliance/internal/daemon", "appliance/points/inspect/trace.go", "appliance/machine/qemunbd",
 		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/seed",
-		"appliance/gateway/access/outsidecopy.go"},
+		"appliance/gateway/access/witness.go"},
 	"write only at a provider node": {
 		"appliance/provider/node", "appliance/failback/failbackservice/recycle.go", "appliance/failback/failbackservice/changeddisks.go",
 		"appliance/failover", "appliance/plans/planservice", "appliance/machine/hypervisor/trial.go"},

@@ -5,9 +5,13 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net/url"
 	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -242,6 +246,85 @@ func TestStaleHostsAtReplacementGateway(t *testing.T) {
 
 	s.weir(s.gw1, "group restore main --from gw1/main")
 	hosts.expectStale(s.gw1, 2)
+}
+
+// readThroughTunnel reads an export like a host behind stunnel. The gateway sees only the name of the
+// program that connects.
+func (s *sites) readThroughTunnel(d *harness.Daemon, export string) error {
+	program, err := exec.LookPath("qemu-io")
+	s.must(err)
+	tunnel := filepath.Join(s.TempDir(), "stunnel")
+	s.must(os.Symlink(program, tunnel))
+
+	_, err = harness.Run(s.Context(), tunnel, "-r", "-f", "raw", "nbd://"+d.Addresses.NBD+"/"+export, "-c", "read 0 4k")
+	return err
+}
+
+// expectClosedName checks that only the administrator's tools can still use the first name of ds.
+func (s *sites) expectClosedName(d *harness.Daemon, pattern int) {
+	s.Helper()
+	if err := s.readThroughTunnel(d, "ds"); err == nil || !strings.Contains(err.Error(), "must attach it again") {
+		s.Errorf("a host that the gateway does not know is not refused: %v", err)
+	}
+	s.run("qemu-io", "-r", "-f", "raw", "nbd://"+d.Addresses.NBD+"/ds", "-c", fmt.Sprintf("read -P %d 0 4k", pattern))
+
+	v, err := d.Client.Volume(s.Context(), "ds")
+	s.must(err)
+	s.must(s.readThroughTunnel(d, path.Base(v.Attach.NBD)))
+}
+
+// No node knows a host that has attached during an outage.
+//
+//weir:extra
+func TestStaleHostsOfAnOutage(t *testing.T) {
+	s := newStaleSites(t)
+	s.joinSite()
+	s.must(s.p1.Stop())
+	s.attachHosts(s.gw1).fill(2)
+	s.must(s.gw1.Kill())
+
+	s.p1 = s.start(s.p1.Spec)
+	s.awaitSuccess(s.p1, "failover gw1/main --serve --force")
+	s.expectClosedName(s.gw2, 1)
+}
+
+// A new gateway with a configured volume may replace any gateway that is not running.
+//
+//weir:extra
+func TestStaleHostsAtReplacementWithAnotherName(t *testing.T) {
+	s := newSites(t)
+	s.withNBD(&s.gw2, "--volume", "ds:8M")
+	s.must(s.readThroughTunnel(s.gw2, "ds"))
+
+	s.loseHome()
+	spec := s.gateway("gw3")
+	spec.Args = append(spec.Args, "--nbd", "127.0.0.1:0", "--volume", "ds:8M")
+	s.expectClosedName(s.start(spec), 0)
+}
+
+// An older data directory does not know the hosts that have attached since.
+//
+//weir:extra
+func TestStaleHostsAfterOverwriteFromOlderDirectory(t *testing.T) {
+	s := newStaleSites(t)
+	s.must(s.gw1.Stop())
+	s.run("cp", "-a", s.gw1.Data, s.path("older"))
+
+	s.gw1 = s.start(s.gw1.Spec)
+	hosts := s.attachHosts(s.gw1)
+	hosts.fill(2)
+	s.weir(s.gw1, "wait ds")
+	s.must(s.gw1.Kill())
+
+	s.must(os.Rename(s.gw1.Data, s.path("newer")))
+	s.must(os.Rename(s.path("older"), s.gw1.Data))
+	s.gw1 = s.start(s.gw1.Spec)
+	s.shows(s.gw1, "status", "weir group overwrite")
+	s.weir(s.gw1, "group overwrite main")
+
+	hosts.expectRefused(s.gw1)
+	s.expectClosedName(s.gw1, 1)
+	s.attachHosts(s.gw1).read(1)
 }
 
 // A gateway with its own node has no cluster to ask when its data directory is empty.

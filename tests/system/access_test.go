@@ -242,7 +242,7 @@ func TestCHAP(t *testing.T) {
 	fails(t, ctx, "iscsi-inq", uri("alice%wrong-secret-12@", ""))
 	fails(t, ctx, "iscsi-inq", uri("mallory%"+secret+"@", ""))
 	fails(t, ctx, "iscsi-inq", uri("alice%"+secret+"@", "?target_user=gateway&target_password=not-the-secret"))
-	wants(t, fails(t, ctx, "qemu-img", "info", "-f", "raw", nbdURI(d, "v")), "none for this protocol")
+	run(t, ctx, "qemu-img", "info", "-f", "raw", nbdURI(d, "v")) // the daemon's own user
 
 	opt := initiator.Options{User: "alice", Secret: secret}
 	i, err := initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:v", opt)

@@ -219,10 +219,6 @@ func TestGuideAttach(t *testing.T) {
 		page.Run(step)
 	}
 
-	if c, err := nbd.Dial(d.Addresses.NBD, "web"); err == nil {
-		t.Errorf("NBD is open: %v", c.Close())
-	}
-
 	page.Aside("gw$ weir volume access set web --require-auth off", 0, "warning: volume web requires CHAP …",
 		"weir volume access set web --require-auth on", "…")
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)

@@ -370,25 +370,29 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s.must(os.Chmod(s.writeFile("gw2/hooks/freeze", "#!/bin/sh\n"), 0o700))
 	s.await("gw1", "warning of the hook", func(st api.Status) bool { return strings.Contains(st.Pair.Health().Reason, "differ in hooks") })
 
+	// Only the operator knows that the partner has not continued alone.
+	force := func(gateway string) {
+		s.weir(gateway, 0, "is the primary now", "pair", "force", "--partner-is-off")
+		s.await(gateway, "refusing the host", func(api.Status) bool {
+			return strings.Contains(s.weir(gateway, 0, "", "status", "--json"), "these hosts are refused")
+		})
+		s.weir(gateway, 0, "no longer counts", "session", "forget", "web")
+		host.awaitWrites()
+	}
+
 	// The primary loses the witness and the secondary.
 	s.must(errors.Join(s.provider.Stop(), s.running["gw2"].Kill()))
 	s.awaitPair("gw1", api.PairPrimary, api.PairDisconnected)
 	s.weir("gw1", 9, "on hold", "status", "--check")
 	s.weir("gw1", 2, "--partner-is-off", "pair", "force")
-	s.weir("gw1", 0, "is the primary now", "pair", "force", "--partner-is-off")
-	host.awaitWrites()
+	force("gw1")
 	s.launch("gw2", joining...)
 	s.awaitPair("gw2", api.PairSecondary, api.PairPaired)
 
 	// The secondary loses the primary, still without the witness.
 	s.must(s.running["gw1"].Kill())
 	s.awaitPair("gw2", api.PairSecondary, api.PairDisconnected)
-	s.weir("gw2", 0, "is the primary now", "pair", "force", "--partner-is-off")
-	s.await("gw2", "refusing the host", func(api.Status) bool {
-		return strings.Contains(s.weir("gw2", 0, "", "status", "--json"), "these hosts are refused")
-	})
-	s.weir("gw2", 0, "no longer counts", "session", "forget", "web")
-	host.awaitWrites()
+	force("gw2")
 	s.await("gw2", "auditing", func(api.Status) bool { return strings.Count(s.weir("gw2", 0, "", "audit"), "forcePair") == 2 })
 
 	s.weir("gw2", 3, "could still take over", "pair", "remove")

@@ -242,8 +242,8 @@ func (s *keyedSites) checkAccess(gateway *harness.Daemon) {
 		return []string{"qemu-img", "convert", "-f", "raw", "-O", "raw", uri, content}
 	}
 	wants(t, fails(t, ctx, copyVault("")...), "Authentication failure")
-	overNBD := fails(t, ctx, "qemu-io", "-r", "-f", "raw", "-c", "read 0 4k", nbdURI(gateway, "vault"))
-	wants(t, overNBD, "none for this protocol")
+	wants(t, weir(t, ctx, gateway, "volume", "access", "show", "vault"), "NBD is open only to privileged clients")
+	fails(t, ctx, readFromHost("vault")...)
 	run(t, ctx, copyVault("kvm%compat-secret-1@")...)
 	checkHash(t, content, "eabc089f045bd352")
 }

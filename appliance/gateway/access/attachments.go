@@ -95,7 +95,7 @@ type attachments struct {
 
 	skip func() int // returns the number of generations that refuseUnknownLocked leaves out
 
-	outside string        // the path of a copy outside the data directory; empty if there is none
+	witness string        // see Table.Witness
 	changes atomic.Uint64 // counts the versions that were taken for saving
 
 	saving sync.Mutex // held while the file is written; taken before mu
@@ -119,7 +119,7 @@ func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) er
 	a := &t.attachments
 	a.files = t.files
 	a.file = file
-	a.outside = t.OutsideCopy
+	a.witness = t.Witness
 	a.warn = warn
 
 	if err := a.loadNames(); err != nil {
@@ -129,7 +129,7 @@ func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) er
 	var stored attachmentsJSON
 	err := a.load(file, &stored)
 	if errors.Is(err, os.ErrNotExist) {
-		a.loadOutsideCopy()
+		a.closeWitnessedNames()
 		return nil
 	}
 	if err != nil {
@@ -339,8 +339,8 @@ func (a *attachments) save(record attachmentsJSON) error {
 
 	idleErr := a.saveIdle(record)
 	writeErr := a.file.Write(a.files, record)
-	if a.outside != "" {
-		a.saveOutsideCopy(record, names)
+	if a.witness != "" {
+		a.saveWitness(record, names)
 	}
 	return errors.Join(idleErr, writeErr)
 }

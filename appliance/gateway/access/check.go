@@ -31,7 +31,7 @@ type Client struct {
 	TLS       []string   // names in the verified client certificate, if any; the first is for display
 
 	Privileged  bool // it runs on this computer, and its user could read the data anyway
-	AtNode      bool // it attaches a clone at a daemon that has no gateway
+	AtNode      bool // it attaches a clone that a node serves
 	SocketOwner int  // ID of the process on this computer that has the TCP connection; 0 if it is not known
 
 	Outdated bool // it attaches a volume that is outdated; see Table.checkOutdated
@@ -97,14 +97,12 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 
 // match is check without the exception for the daemon's own clients.
 func (r *Rules) match(volume string, c Client) (readOnly bool, err error) {
-	if r.LocalOver(c.Protocol) {
-		if !c.trusted() {
-			return false, r.refuseStranger(volume, c)
-		}
+	switch isLocal := r.LocalOver(c.Protocol); {
+	case isLocal && c.trusted():
 		return r.ReadOnly, nil
-	}
-
-	if !r.Allows(c.Protocol) {
+	case isLocal && (r.Empty() || r.OnlyUsers()):
+		return false, r.refuseStranger(volume, c)
+	case !r.Allows(c.Protocol):
 		return false, refuse("volume %s cannot be attached here: it has access rules, and none for this protocol; %s", volume,
 			api.Step("see", "weir volume access show "+shell.Word(volume)))
 	}

@@ -12,10 +12,9 @@
 //	users       CHAP names and secrets; iSCSI
 //	tls         names in client certificates; NBD
 //
-// A frontend that can check none of a volume's rules refuses all clients of that volume, except those
-// of Client.alwaysAdmitted. Each rule grants
-// read-write or read-only access. If any kind of rule grants a client only read access, the client is
-// read-only.
+// A frontend that can check none of a volume's rules refuses all hosts; see Rules.LocalOver and
+// Client.alwaysAdmitted for the clients on this computer. Each rule grants read-write or read-only
+// access. If any kind of rule grants a client only read access, the client is read-only.
 //
 // # Upgrade
 //
@@ -56,9 +55,9 @@
 // refused under the generations that it may know, and the printed steps use a higher one. The names
 // of points and clones have no generation, so their stale hosts need Table.Forget.
 //
-// The record must outlive the gateway, so it is copied to the nodes and to a file outside the data
-// directory; see HostList. A gateway that cannot know whether its copy is complete refuses all other
-// computers under the generations that were in use; see unknownHosts.
+// The record lives in the data directory, and the nodes keep a copy for the volume's next gateway;
+// see HostList. A gateway that cannot know whether its record is complete closes the generations that
+// were in use; see CloseNames. Only a program that has provably started since then may still use them.
 //
 // # Copies
 //

@@ -3,6 +3,7 @@ package access
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -289,6 +290,72 @@ func TestStaleHosts(t *testing.T) {
 	}
 	expect(home, stale, 0, true)
 	expect(home, stale, 1, true)
+}
+
+// Under a closed name, a client on this computer needs proof that it has nothing cached.
+func TestClosedNamesAndLocalClients(t *testing.T) {
+	// run returns a client over TCP whose program has that name.
+	run := func(program string) Client {
+		sleep, err := exec.LookPath("sleep")
+		link := filepath.Join(t.TempDir(), program)
+		process := exec.CommandContext(t.Context(), link, "600")
+		process.Args[0] = "sleep"
+		if err == nil {
+			err = os.Symlink(sleep, link)
+		}
+		if err == nil {
+			err = process.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = process.Wait() })
+
+		c := nbdAt("127.0.0.1")
+		c.SocketOwner = process.Process.Pid
+		return c
+	}
+
+	before, after := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	for name, c := range map[string]struct {
+		client     Client
+		closed     time.Time
+		other, any bool // it is admitted after this Doubt
+	}{
+		"a VM that was started later":  {run("qemu-system-x86"), before, true, true},
+		"a VM that was running":        {run("qemu-system-x86"), after, false, false},
+		"a tool that was started late": {run("nbdcopy"), before, true, true},
+		"a tool that was running":      {run("qemu-io"), after, true, false},
+		"a tunnel":                     {run("stunnel4"), before, false, false},
+		"the kernel's initiator":       {run("iscsid"), before, false, false},
+		"a hidden program of root":     {nbdAt("127.0.0.1"), before, true, false},
+		"a hidden program of a user":   {stranger(nbdAt("127.0.0.1")), before, false, false},
+	} {
+		for doubt, want := range map[Doubt]bool{OtherComputers: c.other, AnyComputer: c.any} {
+			unknown := staleHost{hostKey{Protocol: unknownHosts, Name: string(doubt) + "/0"}, 1000, c.closed}
+			if unknown.refuses(c.client, hostKeyOf(c.client)) == want {
+				t.Errorf("%s, with the doubt %q: want admitted = %v", name, doubt, want)
+			}
+		}
+	}
+}
+
+// The file of release 0.9.0 has whole lists of hosts.
+func TestStoredWitness(t *testing.T) {
+	dir := t.TempDir()
+	table := open(t, dir, noWait)
+	table.Witness = filepath.Join(t.TempDir(), "hosts.json")
+	stored := `{"web":{"generation":1,"attached":[{"protocol":"nbd","name":"10.0.0.1"}]}}`
+	if err := os.WriteFile(table.Witness, []byte(stored), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := table.KeepAttachments(recordfile.File(filepath.Join(dir, "attachments.json")), func(text string) { t.Error(text) }); err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := sit(t, table, "web", nbdAt("10.0.0.1"), false); err == nil {
+		t.Error("the host of the lost directory is admitted")
+	}
 }
 
 func TestProcessEnded(t *testing.T) {

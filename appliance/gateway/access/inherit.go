@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -10,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// HostList is the copy of a nameRecord that is kept outside the data directory. It also has the
-// hosts that have not logged out.
+// HostList is the copy of a nameRecord that the nodes keep for the volume's next gateway. It also
+// has the hosts that have not logged out.
 type HostList struct {
 	nameRecord
 	Attached []hostKey `json:"attached,omitempty"`
@@ -120,8 +121,8 @@ func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostLis
 // admitted without this one's knowledge. Its name is GATEWAY/FIRST, where FIRST is the first
 // generation that they may know.
 //
-// Such an entry does not apply to clients at a loopback address or a Unix socket, which cannot have
-// been attached to a gateway on another computer.
+// GATEWAY may also be a Doubt. Except for AnyComputer, such an entry does not apply to the programs
+// on this computer: they cannot have been attached elsewhere, so the record knows them.
 const unknownHosts Protocol = "unknown"
 
 // unknown decodes an entry for unknownHosts.
@@ -143,15 +144,48 @@ func firstOpen(stale []staleHost) (generation int) {
 	return generation
 }
 
-// RefuseUnknownHosts durably gives a volume's name a new generation, and closes the earlier ones to
-// other computers. It is for a volume that may replace one whose hosts are not known.
-func (t *Table) RefuseUnknownHosts(name string) error {
+// Doubt says which hosts the record may lack.
+type Doubt string
+
+const (
+	OtherComputers Doubt = ""  // those of a gateway on another computer
+	AnyComputer    Doubt = "." // also those of this gateway, because the record itself is not the newest
+)
+
+// CloseNames is for volumes whose record of hosts may be incomplete. It durably gives their names a
+// new generation, closes the earlier ones, and disconnects their hosts. The recorded hosts of their
+// points and clones become stale too.
+func (t *Table) CloseNames(doubt Doubt, volumes ...string) error {
+	t.mu.Lock()
+	for _, p := range t.mu.sessions {
+		if slices.Contains(volumes, base(p.Name)) {
+			p.cut(errors.New("the volume may have other content than the host has cached"))
+		}
+	}
+
 	a := &t.attachments
 	a.mu.Lock()
-	a.refuseUnknownLocked(name, "", 0)
+	a.closeNamesLocked(doubt, volumes)
 	a.mu.Unlock()
+	t.mu.Unlock()
 
 	return t.saveNames()
+}
+
+func (a *attachments) closeNamesLocked(doubt Doubt, volumes []string) {
+	isAffected := func(x attachment) bool { return slices.Contains(volumes, base(x.Volume)) }
+	for id, hosts := range a.volumes {
+		for _, x := range hosts {
+			if isAffected(x) {
+				a.markLocked(x.Volume, staleHost{x.hostKey, a.names[x.Volume].Generation, time.Now().UTC()})
+			}
+		}
+		a.removeLocked(id, isAffected)
+	}
+
+	for _, name := range volumes {
+		a.refuseUnknownLocked(name, string(doubt), 0)
+	}
 }
 
 // refuseUnknownLocked refuses the hosts that a gateway may have admitted under the generation first,

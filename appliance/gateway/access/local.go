@@ -23,7 +23,7 @@ func (c Client) address() string {
 	return c.Addr.Unmap().WithZone("").String()
 }
 
-// refuseStranger returns the Refusal for a client that is not trusted, where Rules.LocalOver holds.
+// refuseStranger returns the Refusal for a client that is not trusted, at a volume that has no rules or only users.
 func (r *Rules) refuseStranger(volume string, c Client) error {
 	set, host := "weir volume access set "+shell.Word(volume), " --host "+shell.Word(c.address())
 	if r.Empty() {

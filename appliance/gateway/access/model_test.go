@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
@@ -44,10 +45,12 @@ type modelHost struct {
 	sessions []*Session
 	cached   *version // nil after a logout
 	entitled bool     // nothing has happened that would justify a refusal
+	computer string   // if set, it is a program there, and reaches no other gateway
 }
 
 type modelGateway struct {
 	name, dir string
+	witness   string
 	table     *Table
 	content   *version // nil until it has held the volume
 }
@@ -61,7 +64,7 @@ type model struct {
 
 	hosts          []*modelHost
 	serving, other *modelGateway
-	mirror         modelGateway // the serving gateway's partner, which may lag
+	mirror         modelGateway // an earlier state of the serving gateway: its partner, or a storage snapshot
 
 	outage bool
 	point  *version // at the cluster
@@ -91,18 +94,30 @@ func newModel(t *testing.T, rng *rand.Rand, shared bool) *model {
 	m.serving = &modelGateway{name: "home", dir: t.TempDir(), content: new(version)}
 	m.other = &modelGateway{name: "standby", dir: t.TempDir()}
 	for _, g := range []*modelGateway{m.serving, m.other} {
+		g.witness = filepath.Join(t.TempDir(), "witness")
 		m.start(g)
-		_, err := g.table.Set(t.Context(), web, "web", Rules{Hosts: []Entry{{Name: "10.0.0.0/8"}}, Sharing: shared})
-		m.must(err)
+		m.admitHosts(g)
 	}
 
-	for _, c := range []Client{nbdAt("10.0.0.1"), nbdAt("10.0.0.2"), initiatorAt("10.0.0.3", "iqn.2026-11.test:c", "")} {
-		m.hosts = append(m.hosts, &modelHost{client: c, entitled: true})
+	m.hosts = []*modelHost{
+		{client: nbdAt("10.0.0.1")},
+		{client: nbdAt("10.0.0.2")},
+		{client: initiatorAt("10.0.0.3", "iqn.2026-11.test:c", "")},
+		{client: stranger(nbdAt("127.0.0.2"))}, // behind a tunnel, which follows the volume
+		{client: nbdAt("127.0.0.1"), computer: "home"},
+	}
+	for _, h := range m.hosts {
+		h.entitled = true
 	}
 
 	m.replicate()
 	m.updateMirror()
 	return m
+}
+
+func (m *model) admitHosts(g *modelGateway) {
+	_, err := g.table.Set(m.Context(), web, "web", Rules{Hosts: []Entry{{Name: api.AllHosts}}, Sharing: m.shared})
+	m.must(err)
 }
 
 func (m *model) must(err error) {
@@ -119,8 +134,8 @@ func (m *model) step() {
 		weight int
 		do     func()
 	}{
-		{"connects", 6, func() { m.connect(h) }},
-		{"is attached again", 4, func() { m.attachAgain(h) }},
+		{"connects", 8, func() { m.connect(h) }},
+		{"is attached again", 8, func() { m.attachAgain(h) }},
 		{"writes", 2, func() { m.write(h) }},
 		{"loses a path", 4, func() { m.endPaths(h, 1, false) }},
 		{"logs out", 2, func() { m.endPaths(h, len(h.sessions), true) }},
@@ -128,7 +143,9 @@ func (m *model) step() {
 		{"the partner catches up", 1, m.updateMirror},
 		{"restart", 1, m.restart},
 		{"revert", 1, m.revert},
-		{"forced takeover in the pair", 1, m.force},
+		{"force on the secondary, or overwrite from an older directory", 1, m.serveOlderCopy},
+		{"the partner serves, and force on the primary", 1, func() { m.forcePrimary(h) }},
+		{"start with an empty directory", 1, m.loseDirectory},
 		{"failover", 1, func() { m.move(Restored) }},
 		{"handover", 1, func() { m.move(Continued) }},
 		{"takeover", 1, func() { m.move(Own) }},
@@ -153,6 +170,7 @@ func (m *model) start(g *modelGateway) {
 	report := func(text string) { m.Error(text) }
 	table, err := Open(durable.On(unsyncedFS{}), g.dir, report)
 	m.must(err)
+	table.Witness = g.witness
 	m.must(table.KeepAttachments(recordfile.File(filepath.Join(g.dir, "attachments.json")), report))
 
 	g.table = table
@@ -167,6 +185,9 @@ func (m *model) replicate() {
 
 // connect opens all paths of a host under the name that it knows, and lets it write.
 func (m *model) connect(h *modelHost) {
+	if h.computer != "" && h.computer != m.serving.name {
+		return
+	}
 	for _, other := range m.hosts {
 		if len(other.sessions) > 0 && (other == h || !m.shared) {
 			return
@@ -261,10 +282,40 @@ func (m *model) updateMirror() {
 	m.must(os.Chmod(filepath.Join(m.mirror.dir, keyFile), 0o600))
 }
 
-func (m *model) force() {
+// closeNames follows a change that the record of hosts may have missed.
+func (m *model) closeNames() {
+	m.must(m.serving.table.CloseNames(AnyComputer, "web"))
+	for _, h := range m.hosts {
+		m.endPaths(h, len(h.sessions), false)
+		h.entitled = false
+	}
+	m.updateMirror()
+}
+
+func (m *model) serveOlderCopy() {
 	m.serving.dir, m.serving.content = m.mirror.dir, m.mirror.content
 	m.restart()
-	m.must(m.serving.table.MarkAllStale())
+	m.closeNames()
+}
+
+// forcePrimary lets a host write at the partner, of which the running primary learns nothing.
+func (m *model) forcePrimary(h *modelHost) {
+	if h.computer == "" {
+		h.client.Generation = m.serving.table.Generation(web, "web")
+		h.cached = &version{m.serving.content}
+	}
+	m.closeNames()
+}
+
+// loseDirectory leaves only the witness file to a gateway that has never shared the volume.
+func (m *model) loseDirectory() {
+	if m.other.content != nil {
+		return
+	}
+
+	m.serving.dir, m.serving.content = m.TempDir(), new(version)
+	m.restart()
+	m.admitHosts(m.serving)
 	for _, h := range m.hosts {
 		h.entitled = false
 	}

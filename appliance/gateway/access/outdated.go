@@ -42,6 +42,15 @@ func isLocalTool(c Client) bool {
 	return program != "" && !slices.ContainsFunc(hypervisors, matches) && !slices.ContainsFunc(relays, matches)
 }
 
+// isLocalProgram is like isLocalTool, but where the process is hidden, as from the package's
+// services, it accepts a privileged client.
+func isLocalProgram(c Client) bool {
+	if statOf(cmp.Or(c.Process, c.SocketOwner)).name != "" {
+		return isLocalTool(c)
+	}
+	return c.Process > 0 || (c.Privileged && c.Addr.IsLoopback())
+}
+
 // find returns the record of a host that has attached a volume, and has not logged out since.
 func (a *attachments) find(volume ident.UUID, host hostKey) (_ attachment, found bool) {
 	a.mu.Lock()

@@ -29,7 +29,7 @@ type process struct {
 var (
 	hypervisors = []string{"qemu-system", "qemu-kvm", "kvm"}
 	cacheOwners = append(slices.Clone(hypervisors), "qemu-io", "qemu-img", "nbdcopy", "fio", "iscsi-")
-	relays      = []string{"nbd-client", "weir", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc", "haproxy", "nginx", "systemd"}
+	relays      = []string{"nbd-client", "iscsid", "weir", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc", "haproxy", "nginx", "systemd"}
 )
 
 // ownsCache reports whether the cache of c ends with its program. Over TCP, any unknown program may

@@ -62,7 +62,7 @@ func (t *Table) RecordReach(open map[ident.UUID]string, reach Reach) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	// Without RequireAuth, these rules would now admit trusted clients over NBD.
+	// Without RequireAuth, these rules would now hide the volume from the discovery of its hosts.
 	converted := make(map[ident.UUID]record)
 	for id, rec := range t.mu.records {
 		if rec.rules.OnlyUsers() && !rec.rules.RequireAuth {

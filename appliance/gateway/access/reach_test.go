@@ -54,7 +54,7 @@ func TestRecordReachWidensNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustRecordReach(t, table, web, ReachNetwork)
-	if admits(table, web, nbdAt("127.0.0.1")) {
+	if admits(table, web, stranger(nbdAt("127.0.0.1"))) {
 		t.Error("a secret of an earlier release no longer closes NBD")
 	}
 

@@ -85,11 +85,9 @@ func (r *Rules) mayBypass() bool {
 }
 
 // LocalOver reports whether protocol d admits the trusted clients, and nobody else. That holds
-// without rules. It also holds for NBD beside a generated secret, so that the tools and VMs on the
-// gateway's own computer can use a new volume.
-func (r *Rules) LocalOver(d Protocol) bool {
-	return r.Empty() || (d == NBD && r.OnlyUsers() && !r.RequireAuth)
-}
+// without rules. It also holds for NBD if that can check none of the rules, because no rule could
+// then admit the administrator's tools without admitting hosts that lack the secret.
+func (r *Rules) LocalOver(d Protocol) bool { return r.Empty() || (d == NBD && !r.Allows(NBD)) }
 
 // Allows reports whether the volume is available over protocol d: it has no rules, or that frontend
 // can check one.

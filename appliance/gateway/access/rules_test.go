@@ -97,6 +97,7 @@ func TestCheck(t *testing.T) {
 		"reading":    {ReadOnly: true},
 		"initiators": {Initiators: []Entry{{Name: iqn}, {Name: "iqn.2026-11.io:two", ReadOnly: true}}},
 		"users":      {Users: users, RequireAuth: true},
+		"host+users": {Hosts: []Entry{{Name: "10.0.0.0/8"}}, Users: users, RequireAuth: true},
 		"both":       {Initiators: []Entry{{Name: iqn}}, Users: users},
 		"tls":        {TLS: []Entry{{Name: "web"}, {Name: "backup", ReadOnly: true}}},
 		"hosts":      {Hosts: []Entry{{Name: "10.0.0.0/8"}, {Name: "10.9.0.0/16", ReadOnly: true}, {Name: Unix}}},
@@ -123,7 +124,7 @@ func TestCheck(t *testing.T) {
 		{"initiators", initiatorAt("10.0.0.1", "IQN.2026-11.IO:ONE", ""), "rw"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", ""), "ro"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:three", ""), "no"},
-		{"initiators", nbdAt("10.0.0.1"), "no"}, // a frontend that has no rules admits nobody
+		{"initiators", stranger(nbdAt("10.0.0.1")), "no"}, // a frontend that has no rules admits no host
 		{"initiators", atSocket(7), "rw"},
 		{"users", atSocket(7), "rw"},
 		{"users", atNode(nbdAt("127.0.0.1")), "rw"},
@@ -132,7 +133,10 @@ func TestCheck(t *testing.T) {
 		{"users", initiatorAt("10.0.0.1", iqn, "alice"), "rw"},
 		{"users", initiatorAt("10.0.0.1", iqn, "bob"), "ro"},
 		{"users", initiatorAt("10.0.0.1", iqn, ""), "no"},
-		{"users", nbdAt("10.0.0.1", "alice"), "no"},
+		{"users", stranger(nbdAt("10.0.0.1", "alice")), "no"},
+		{"host+users", nbdAt("127.0.0.1"), "rw"},
+		{"host+users", stranger(nbdAt("10.0.0.1")), "no"},
+		{"hosts", atNode(nbdAt("127.0.0.1")), "rw"},
 		{"both", initiatorAt("10.0.0.1", iqn, "alice"), "rw"},
 		{"both", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", "alice"), "no"},
 		{"tls", nbdAt("10.0.0.1", "web", "web.example.org"), "rw"},

@@ -34,8 +34,9 @@ func (s staleHost) refuses(c Client, client hostKey) bool {
 	}
 
 	hadStarted := !client.Process.startedAfter(s.Since)
-	if _, first, isUnknown := s.unknown(); isUnknown {
-		return c.Generation >= first && hadStarted && c.Addr.IsValid() && !c.Addr.IsLoopback()
+	if gateway, first, isUnknown := s.unknown(); isUnknown {
+		wouldBeRecorded := gateway != string(AnyComputer) && isLocalProgram(c)
+		return c.Generation >= first && hadStarted && !wouldBeRecorded
 	}
 	return s.hostKey == client || (s.mayBe(client) && hadStarted && !s.Process.ended())
 }
@@ -133,24 +134,6 @@ func (t *Table) StopWaiting(volume ident.UUID, host string) ([]api.AttachedHost,
 	a.mu.Unlock()
 
 	return hosts, t.saveNames()
-}
-
-// MarkAllStale is for a gateway that may have missed both writes and logins. It durably makes the
-// recorded hosts of all volumes stale, and refuses the unknown ones.
-func (t *Table) MarkAllStale() error {
-	volumes := t.Volumes() // no other computer can attach a volume without rules
-
-	a := &t.attachments
-	a.mu.Lock()
-	for id := range a.volumes {
-		a.markDisconnectedLocked(id, anyHost)
-	}
-	for _, v := range volumes {
-		a.refuseUnknownLocked(v.Name, "", 0)
-	}
-	a.mu.Unlock()
-
-	return t.saveNames()
 }
 
 // saveNames fails only if a change of the stale hosts is not on stable storage, so that a full disk

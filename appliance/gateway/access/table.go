@@ -39,9 +39,9 @@ type Table struct {
 	// advice on. It may be empty, and must be set before the table is shared.
 	Gateway string
 
-	// OutsideCopy is the path of a copy of the host lists that outlives the data directory. It may
-	// be empty, and must be set before KeepAttachments.
-	OutsideCopy string
+	// Witness is the path of a file that outlives the data directory, and shows that a record of
+	// hosts is missing. It may be empty, and must be set before KeepAttachments.
+	Witness string
 
 	files durable.Files
 	dir   string

@@ -179,7 +179,7 @@ func describeAccess(r access.Rules) api.Access {
 // iscsiAccess returns the part of a volume's rules that the iSCSI target checks itself. AttachISCSI
 // checks the rest.
 func iscsiAccess(r access.Rules) iscsi.Access {
-	out := iscsi.Access{Hidden: r.LocalOver(access.NBD)}
+	out := iscsi.Access{Hidden: r.Empty() || (r.OnlyUsers() && !r.RequireAuth)}
 	for _, e := range r.Initiators {
 		out.Initiators = append(out.Initiators, e.Name)
 	}

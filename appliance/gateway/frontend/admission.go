@@ -29,6 +29,7 @@ import (
 type admission struct {
 	proc       *daemon.Process
 	groups     *group.Set
+	shared     *group.Shared // nil at a node without a gateway
 	clones     Clones
 	duplicates duplicateInitiators
 	table      *access.Table
@@ -115,7 +116,7 @@ func addressOf(a net.Addr) netip.Addr {
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
 	name, _ := targetname.ParseExport(e.Name)
 	c := nbdClient(p)
-	c.AtNode = !g.proc.HasGateway()
+	c.AtNode = g.isCloneOfNode(name)
 	if rules := g.table.Rules(e.Owner); c.AtNode || rules.LocalOver(access.NBD) {
 		c.Privileged = g.privilegedFor(name, p.Addr, p.Local)
 	}
@@ -127,7 +128,7 @@ func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) 
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	name, generation := targetname.ParseExport(a.Export.Name)
 	c := nbdClient(a.Peer)
-	c.AtNode = !g.proc.HasGateway()
+	c.AtNode = g.isCloneOfNode(name)
 	c.Privileged = g.privilegedFor(name, a.Peer.Addr, a.Peer.Local)
 	c.SocketOwner = g.socketOwner(name, a.Peer.Addr)
 	c.Generation = generation
@@ -158,13 +159,19 @@ func (g *admission) recordedDevice(name string, id ident.UUID) ident.UUID {
 // attach is access.Table.Attach, with the checks that depend on the state of a volume's group.
 func (g *admission) attach(ctx context.Context, owner ident.UUID, name string, c access.Client, readOnly bool,
 	cut func(error)) (*access.Session, error) {
-	if g.proc.HasGateway() && !strings.Contains(name, "@") {
-		if in, v, err := g.groups.LookUp(name); err == nil {
-			if err := in.AwaitCluster(ctx, v); err != nil {
-				return nil, err
-			}
-			c.Outdated = v.Handle().Outdated()
+	if !g.proc.HasGateway() {
+		return g.table.Attach(ctx, owner, name, c, readOnly, cut)
+	}
+
+	if in, v, err := g.groups.LookUp(name); err == nil && !strings.Contains(name, "@") {
+		if err := in.AwaitCluster(ctx, v); err != nil {
+			return nil, err
 		}
+		c.Outdated = v.Handle().Outdated()
+	}
+
+	if err := g.shared.CloseNamesIfForced(); err != nil {
+		return nil, &access.Refusal{Busy: true, Text: err.Error()}
 	}
 	return g.table.Attach(ctx, owner, name, c, readOnly, cut)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/raftstore/clone"
 )
 
@@ -22,9 +23,17 @@ func privileged(client, server net.Addr) bool { return ownedBy(client, server, i
 // connects as its QEMU.
 func (g *admission) privilegedFor(export string, client, server net.Addr) bool {
 	return ownedBy(client, server, func(uid string) bool {
-		isExport := func(d *clone.Device) bool { return d.Name() == export }
-		return isAdministrator(uid) || (isQEMU(uid) && slices.ContainsFunc(g.clones.CloneDevices(), isExport))
+		return isAdministrator(uid) || (isQEMU(uid) && g.isClone(export))
 	})
+}
+
+func (g *admission) isClone(export string) bool {
+	return slices.ContainsFunc(g.clones.CloneDevices(), func(d *clone.Device) bool { return d.Name() == export })
+}
+
+// isCloneOfNode returns access.Client.AtNode. weir up is a node too.
+func (g *admission) isCloneOfNode(export string) bool {
+	return !g.proc.HasGateway() || (g.proc.Role == api.RoleAll && g.isClone(export))
 }
 
 // ownedBy reports whether a client runs on this computer as a user that accepts selects by ID.

@@ -60,6 +60,7 @@ func New(p *daemon.Process, groups *group.Set, set Clones) *Servers {
 // StartForVolumes opens the frontends of a gateway that are configured.
 func (s *Servers) StartForVolumes(of *group.Shared) error {
 	s.admit(of.Access)
+	s.admission.shared = of
 
 	ports, err := s.listen("", "", s.proc.Config.NBD, s.proc.Config.ISCSI)
 	if err != nil {

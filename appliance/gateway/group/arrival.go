@@ -32,6 +32,12 @@ func (g *Group) noteArrival() error {
 		}
 	}
 
+	if !restored && f.overwritesUnknownHistory() {
+		if err := g.Shared.Access.CloseNames(access.AnyComputer, g.volumeNames()...); err != nil {
+			return err
+		}
+	}
+
 	return g.Record.Change(func(f *Record) {
 		a := &f.Arrival
 		a.Noted, a.Due = true, true

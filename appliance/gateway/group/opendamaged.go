@@ -100,11 +100,8 @@ func (g *Shared) openAccess() (*access.Table, error) {
 		table.Gateway = g.Proc.CertName
 	}
 
-	table.OutsideCopy = outsideHostList(g.Proc.Config.Data)
+	table.Witness = witnessOfHosts(g.Proc.Config.Data)
 	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
-		return nil, err
-	}
-	if err := g.markStaleIfForced(table); err != nil {
 		return nil, err
 	}
 

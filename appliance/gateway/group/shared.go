@@ -45,7 +45,8 @@ type Shared struct {
 	limit        settings.Limiter // the gateway's, which all groups without a limit of their own share
 	limitLoaded  atomic.Bool
 	codec        codec.Options
-	created      sync.Map // has the ID of each configured volume that this process has created
+	forcing      sync.Mutex // serializes CloseNamesIfForced
+	created      sync.Map   // has the ID of each configured volume that this process has created
 }
 
 // NoteNew records that this process has created a configured volume.
@@ -88,6 +89,9 @@ func (g *Shared) Open() (err error) {
 
 	g.GatewayID = g.File.Get().ID
 	if g.Access, err = g.openAccess(); err != nil {
+		return err
+	}
+	if err := g.CloseNamesIfForced(); err != nil {
 		return err
 	}
 	if g.Reservations, err = openReservations(g.Proc.Files, filepath.Join(g.Proc.Config.Data, "reservations")); err != nil {

@@ -1,8 +1,10 @@
 package group
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -92,14 +94,16 @@ func (g *Group) sendHostLists(ctx context.Context) {
 	g.AccessSender.Sync(ctx)
 }
 
+func (g *Group) volumeNames() (names []string) {
+	for _, v := range g.Path.Volumes() {
+		names = append(names, v.Name())
+	}
+	return names
+}
+
 // staleHostsHealth reports the stale hosts that are trying to reconnect.
 func (g *Group) staleHostsHealth() api.Health {
-	var volumes []string
-	for _, v := range g.Path.Volumes() {
-		volumes = append(volumes, v.Name())
-	}
-
-	hosts, advice := g.Shared.Access.RefusedHosts(volumes)
+	hosts, advice := g.Shared.Access.RefusedHosts(g.volumeNames())
 	if len(hosts) == 0 {
 		return api.Health{State: api.HealthOK}
 	}
@@ -160,33 +164,47 @@ func (g *Group) mayReplace(v *intercept.Volume) bool {
 }
 
 // refuseHostsOfLostGateway must precede the first term of a new group. The cluster accepts a
-// replacement that has another name, and does not reveal the volumes of other gateways. So any group
-// with this name whose gateway is not online may be the one that is being replaced.
+// replacement that has another name, and does not reveal the volumes of other gateways. So this
+// gateway can vouch for a new volume only while all other gateways are running.
 func (g *Group) refuseHostsOfLostGateway() error {
-	volumes := slices.DeleteFunc(slices.Clone(g.Path.Volumes()), func(v *intercept.Volume) bool { return !g.mayReplace(v) })
-	if len(volumes) == 0 {
+	var names []string
+	for _, v := range g.Path.Volumes() {
+		if g.mayReplace(v) {
+			names = append(names, v.Name())
+		}
+	}
+	if len(names) == 0 {
 		return nil
 	}
 
 	st, err := g.Cluster.Refresh(context.Background())
 	mayBeLost := func(other *rpc.GroupStatus) bool {
-		return other.GetName() == g.Name && other.GetHead() != nil && other.GetContact().GetState() != api.GatewayHeard
+		isOwn := bytes.Equal(other.GetGateway(), g.Shared.GatewayID[:])
+		contact := api.GatewayContact{
+			State:          other.GetContact().GetState(),
+			UnheardSeconds: float64(other.GetContact().GetAgeMs()) / 1000,
+		}
+		return !isOwn && other.GetHead() != nil && !contact.Current()
 	}
 	if err == nil && !slices.ContainsFunc(st.GetGroups(), mayBeLost) {
 		return nil
 	}
-
-	for _, v := range volumes {
-		if err := g.Shared.Access.RefuseUnknownHosts(v.Name()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return g.Shared.Access.CloseNames(access.OtherComputers, names...)
 }
 
-// outsideHostList returns the path of the copy of the host lists that outlives the data directory,
-// or "" if the daemon has no cache directory. systemd sets the variable.
-func outsideHostList(data string) string {
+// overwritesUnknownHistory reports whether the decision keeps a data directory that lacks a part of
+// the group's history, such as an older copy. It then lacks the hosts of that time too.
+func (f Record) overwritesUnknownHistory() bool {
+	if f.Act != ActOverwrite || f.ReadOnly == nil {
+		return false
+	}
+	reason := f.ReadOnly.err()
+	return errors.Is(reason, rpc.ErrHistory) || errors.Is(reason, rpc.ErrFork) || errors.Is(reason, rpc.ErrOtherGroup)
+}
+
+// witnessOfHosts returns access.Table.Witness, or "" if the daemon has no cache directory. systemd
+// sets the variable.
+func witnessOfHosts(data string) string {
 	dir := os.Getenv("CACHE_DIRECTORY")
 	if dir == "" {
 		cache, err := os.UserCacheDir()
@@ -204,14 +222,23 @@ func outsideHostList(data string) string {
 	return filepath.Join(dir, "hosts", fmt.Sprintf("%x.json", sum[:16]))
 }
 
-// markStaleIfForced makes all hosts stale if an operator has forced this gateway of a pair to serve
-// a copy that may lack writes.
-func (g *Shared) markStaleIfForced(table *access.Table) error {
+// CloseNamesIfForced refuses all earlier hosts if an operator has forced this gateway of a pair to
+// serve a copy that may lack writes. It must precede each login, because the gateway may be running
+// then.
+func (g *Shared) CloseNamesIfForced() error {
+	g.forcing.Lock()
+	defer g.forcing.Unlock()
+
 	marker := filepath.Join(g.Proc.Config.Data, daemon.PairDir, pair.LostWritesFile)
 	if forced, err := daemon.Exists(marker); err != nil || !forced {
 		return err
 	}
-	if err := table.MarkAllStale(); err != nil {
+
+	var names []string
+	for _, v := range g.Access.Volumes() { // no other computer can attach a volume without rules
+		names = append(names, v.Name)
+	}
+	if err := g.Access.CloseNames(access.AnyComputer, names...); err != nil {
 		return err
 	}
 	return g.Proc.Files.Remove(marker)

@@ -26,7 +26,7 @@ func storeFirstRules(ctx context.Context, g *group.Group, spec *intercept.Volume
 		wanted = &api.VolumeAccess{CHAP: true}
 	}
 
-	// Beside a secret alone, NBD stays as it is without rules. See access.Rules.LocalOver.
+	// A volume with only a secret stays hidden from the discovery of strangers, as it is without rules.
 	rules := access.Rules{RequireAuth: wanted.CHAP && len(wanted.Hosts) > 0}
 	for _, host := range wanted.Hosts {
 		rules.Hosts = append(rules.Hosts, access.Entry(host))

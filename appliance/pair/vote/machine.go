@@ -300,22 +300,33 @@ func (m *Machine) leave(s *Step, clean bool) {
 	m.own.Serving, m.own.InSync, m.own.Removing, m.base = false, false, false, baseline{}
 }
 
+// CanForce returns the error with which Force would refuse.
+func (m *Machine) CanForce() error {
+	switch {
+	case m.ended:
+		return errEnded
+	case m.own.State == Single || m.own.State == Retired:
+		return ErrRemoved
+	case m.own.State == Resyncing:
+		return ErrIncomplete
+	case m.resting:
+		return nil
+	case m.own.State == Alone:
+		return ErrServing
+	case m.own.InSync || m.partner.State.mayServe():
+		return ErrPartnerAnswers
+	}
+	return nil
+}
+
 // Force makes this machine the primary without the witness. The operator must have confirmed that
 // the partner is off. Writes that the partner has acknowledged alone are not served.
 func (m *Machine) Force() (Step, error) {
-	switch {
-	case m.ended:
-		return Step{}, errEnded
-	case m.own.State == Single || m.own.State == Retired:
-		return Step{}, ErrRemoved
-	case m.own.State == Resyncing:
-		return Step{}, ErrIncomplete
-	case m.resting:
+	if err := m.CanForce(); err != nil {
+		return Step{}, err
+	}
+	if m.resting {
 		return m.Retry(true), nil
-	case m.own.State == Alone:
-		return Step{}, ErrServing
-	case m.own.InSync || m.partner.State.mayServe():
-		return Step{}, ErrPartnerAnswers
 	}
 
 	return m.handle(func(s *Step) {

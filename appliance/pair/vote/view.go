@@ -36,10 +36,6 @@ func (m *Machine) View() View {
 	return v
 }
 
-// MayLackWrites reports whether a forced takeover with this copy may lose acknowledged writes.
-// Without the witness, a machine that does not serve cannot know whether its partner has continued.
-func (v View) MayLackWrites() bool { return !v.Serving && v.State != Alone }
-
 // Text returns the reason and the advice as sentences.
 func (v View) Text() string {
 	if v.Advice == "" {

@@ -190,6 +190,8 @@ func forceCommand() *cobra.Command {
 		return *st.Pair, nil
 	}, func(p *output.Printer, pair api.Pair) {
 		p.Line("This gateway is the primary now, and serves hosts at %s.", pair.Address)
+		p.Line("%s", api.Step("Running hosts are refused until you attach them again. If you know that the other gateway "+
+			"has not served them alone, admit them with", "weir session forget VOLUME"))
 	})
 
 	c.PreRunE = func(*cobra.Command, []string) error {
