@@ -3,9 +3,12 @@ package site
 import (
 	"context"
 	"maps"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	nbd "github.com/weirstor/weir/target/nbd/client"
@@ -25,6 +28,10 @@ func startStranger(t *testing.T, portals map[string]portal) *stranger {
 
 	for gateway, at := range portals {
 		running.Go(func() {
+			if !dropPrivilege() {
+				at.nbd = "" // NBD admits the daemon's own user
+			}
+
 			for t.Context().Err() == nil && !t.Failed() {
 				for name, target := range s.watched() {
 					if at.admits(t.Context(), name, target) {
@@ -37,6 +44,16 @@ func startStranger(t *testing.T, portals map[string]portal) *stranger {
 	}
 
 	return s
+}
+
+// dropPrivilege makes nobody the owner of the sockets that this goroutine creates, which needs root.
+// The goroutine's thread ends with it.
+func dropPrivilege() bool {
+	const nobody = 65534
+	runtime.LockOSThread()
+	_ = unix.Setfsuid(nobody) // only the next call shows a failure; see setfsuid(2)
+	uid, _ := unix.SetfsuidRetUid(nobody)
+	return uid == nobody
 }
 
 func (s *stranger) watch(v *volume) {

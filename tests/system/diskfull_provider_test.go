@@ -65,7 +65,7 @@ func (h *hog) free() {
 // readExport returns the content of an export.
 func readExport(t *testing.T, d *harness.Daemon, name string) []byte {
 	t.Helper()
-	c, err := client.Dial(d.Addresses.NBD, name)
+	c, err := client.Dial(d.Addresses.NBD, printedExport(d, name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -121,7 +121,7 @@ func TestPrintedStepsKeepMounts(t *testing.T) {
 
 	// The shell of busybox would prefer its own mount and blkid.
 	script := fmt.Sprintf(`for c in pvs vgcreate vgchange lvcreate; do ln -s /usr/sbin/lvm /usr/sbin/$c; done
-printf '#!/bin/sh\nexec mke2fs -qt ext4 "$@"\n' >/usr/sbin/mkfs.ext4; chmod +x /usr/sbin/mkfs.ext4; mkdir -p /var/tmp
+mkdir -p /var/tmp
 cat >/steps <<'END'
 %s%s
 END

@@ -55,15 +55,11 @@ func (s *groupStatus) health() api.Health {
 	}
 
 	if s.group.Purged() {
-		var volumes []string
-		for _, v := range s.group.Path.Volumes() {
-			volumes = append(volumes, v.Name())
-		}
 		return api.Health{
 			State:  api.HealthDegraded,
 			Rule:   api.RuleUnprotected,
 			Reason: "it " + judge.PurgedText,
-			Action: judge.PurgedAction(s.group.Name, volumes),
+			Action: judge.PurgedAction(s.group.Name, s.group.volumeNames()),
 		}
 	}
 
@@ -84,6 +80,10 @@ func (s *groupStatus) health() api.Health {
 		h := cluster.OutageHealth(o)
 		if s.group.Path.SyncStatus().Degraded {
 			h.Reason = shell.Append(h.Reason, syncDegraded)
+		}
+		if stale := s.group.staleHostsHealth(); stale.State != api.HealthOK { // as after weir pair force
+			h.Reason = shell.Append(h.Reason, stale.Reason)
+			h.Action = api.Steps(stale.Action, h.Action)
 		}
 		return h
 	}
