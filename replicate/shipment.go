@@ -214,6 +214,9 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 
 	go func() {
 		defer close(k.done)
+		s.turn.packaging.Store(true)
+		defer s.turn.packaging.Store(false)
+
 		k.err = s.learnOld(term, volumes)
 		if k.err == nil {
 			k.commit, k.err = p.pack(k.out.ctx, h.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)

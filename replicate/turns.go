@@ -39,6 +39,7 @@ type turnTaker struct {
 	times     turnTimes
 	granted   chan struct{} // signalled when a turn begins
 	skips     atomic.Int64  // callers of SkipTurn that have not ended
+	packaging atomic.Bool   // an epoch is being packaged
 
 	// Guarded by queue.mu:
 	left      int64     // bytes that the copy had to send when it last asked

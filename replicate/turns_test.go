@@ -339,6 +339,11 @@ func TestFirstCopyGivesUpItsTurn(t *testing.T) {
 			g := s.group("holder").adopt(s.noise(size)).startBlocked()
 			return func() { g.blocked.Store(false) }
 		},
+		"stuck machine": func(s *site) func() {
+			s.times.stuck = 10 * time.Millisecond
+			g := s.group("holder").machine(s.noise(size), intercept.FullCopy).startBlocked()
+			return func() { g.blocked.Store(false) }
+		},
 		"throttled": func(s *site) func() {
 			s.times.window = 10 * time.Millisecond
 			g := s.group("holder").adopt(s.noise(size)).startBlocked()
@@ -395,6 +400,21 @@ func TestTurnOutlastsAnOutageOfAllGroups(t *testing.T) {
 	}
 	if !endsAfter(defaultTurnTimes.stuck) {
 		t.Fatal("a holder that alone is stuck keeps its turn")
+	}
+}
+
+// On busy processors, the first pack of a large epoch can take longer than a copy may be stuck. If the
+// turn passed on, all machines would begin their epochs, and each would send what they share.
+func TestMachineKeepsItsTurnWhileItIsPackaged(t *testing.T) {
+	for _, round := range []bool{true, false} {
+		watch, waiter := watchedTurn()
+		seen := turnSample{at: watch.moved.Add(time.Hour), recorded: true, left: 1 << 30, inFlight: 1 << 30, round: round, packaging: true}
+		waiter.reached = seen.at
+
+		// The disk of a first sync is read while it is packaged, and may hang.
+		if ends, _ := watch.judgeLocked(seen); ends == round {
+			t.Errorf("in a round: %t; the turn has ended: %t", round, ends)
+		}
 	}
 }
 

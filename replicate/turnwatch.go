@@ -118,6 +118,7 @@ type turnSample struct {
 	arriving  bool // that round is not sealed yet, so left may grow
 	throttled bool
 	idle      bool // the group has nothing to package or to upload
+	packaging bool // it is making a pack, and has none to upload
 }
 
 func (s *Shipper) observeTurn() turnSample {
@@ -153,6 +154,7 @@ func (s *Shipper) observeTurn() turnSample {
 			seen.idle = seen.idle && e.stored > whole
 		}
 	}
+	seen.packaging = s.turn.packaging.Load() && len(transit.packs) == 0
 	return seen
 }
 
@@ -162,9 +164,10 @@ type turnWatch struct {
 	start commitMark
 	marks []commitMark // the commits of the turn that the next one may have to wait for, oldest first
 
-	position  int64     // the most bytes that had reached the provider in any sample
-	moved     time.Time // when position last grew
-	witnessed time.Time // since when the provider is known to answer a waiting copy, after moved; zero: not yet
+	position int64         // the most bytes that had reached the provider in any sample
+	moved    time.Time     // when position last grew
+	judged   time.Time     // the time of the previous sample
+	stuckFor time.Duration // since moved; see stuckLocked
 
 	windowBegan     time.Time
 	samples, unused int // in the window: all samples, and those in which the holder left the link unused
@@ -179,6 +182,7 @@ func newTurnWatch(t *turnTaker, first turnSample) *turnWatch {
 		marks:       []commitMark{first.committed},
 		position:    first.committed.bytes + first.crossed,
 		moved:       first.at,
+		judged:      first.at,
 		windowBegan: first.at,
 	}
 }
@@ -233,7 +237,7 @@ func (w *turnWatch) note(seen turnSample) {
 	if position := seen.committed.bytes + seen.crossed; position > w.position {
 		w.position = position
 		w.moved = seen.at
-		w.witnessed = time.Time{}
+		w.stuckFor = 0
 	}
 
 	if seen.committed != w.marks[len(w.marks)-1] {
@@ -270,12 +274,17 @@ func (w *turnWatch) nearEnd(seen turnSample) (_ commitMark, ok bool) {
 // stuckLocked reports whether the holder makes no progress although the provider answers a waiting
 // copy. In an outage of all groups the holder keeps its turn, because each copy would otherwise
 // begin an epoch, and all would continue together.
+//
+// The time in which a round is packaged does not count. Its data is at the gateway, so only the
+// processors can delay it, and they would delay the next copy just as much.
 func (w *turnWatch) stuckLocked(seen turnSample) bool {
 	answered := func(waiter *turnTaker) bool { return waiter.reached.After(w.moved) }
-	if w.witnessed.IsZero() && w.taker.queue.hasWaiterLocked(answered) {
-		w.witnessed = seen.at
+	excused := seen.round && seen.packaging
+	if !excused && w.taker.queue.hasWaiterLocked(answered) {
+		w.stuckFor += seen.at.Sub(w.judged)
 	}
-	return !w.witnessed.IsZero() && seen.at.Sub(w.witnessed) >= w.taker.times.stuck
+	w.judged = seen.at
+	return w.stuckFor >= w.taker.times.stuck
 }
 
 // slow reports whether seen ends a window in most of which the holder has left the link unused.
