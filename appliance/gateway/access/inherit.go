@@ -78,16 +78,22 @@ func (t *Table) InheritHosts(volumes map[string]ident.UUID, lists map[string]Hos
 
 // inheritLocked adds one list. self is the name of this gateway.
 func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostList, from Predecessor, self string) {
-	if own := a.names[name]; list.Generation > own.Generation {
+	own := a.names[name]
+	if list.Generation > own.Generation {
 		a.setNameLocked(name, nameRecord{list.Generation, own.Stale})
 	}
 
 	// The hosts that the predecessor has refused stay stale, unless it is their content that
-	// returns. The hosts that it could not know need no refusal at the gateway that knows them.
+	// returns. The hosts that it could not know need no refusal at the gateway that knows them, but
+	// that gateway knows only those of the generations that it has issued.
 	for _, s := range list.Stale {
-		gateway, _, isUnknown := s.unknown()
+		gateway, first, isUnknown := s.unknown()
 		knownHere := isUnknown && from.Returns && self != "" && gateway == self && from.Name != self
-		if from.History != Own && !knownHere {
+		switch {
+		case knownHere && s.Generation > own.Generation:
+			s.hostKey = unknownKey(self, max(first, own.Generation+1))
+			a.markLocked(name, s)
+		case !knownHere && from.History != Own:
 			a.markLocked(name, s)
 		}
 	}
@@ -121,9 +127,13 @@ func (a *attachments) inheritLocked(volume ident.UUID, name string, list HostLis
 // admitted without this one's knowledge. Its name is GATEWAY/FIRST, where FIRST is the first
 // generation that they may know.
 //
-// GATEWAY may also be a Doubt. Except for AnyComputer, such an entry does not apply to the programs
-// on this computer: they cannot have been attached elsewhere, so the record knows them.
+// GATEWAY may also be a Doubt. Except for AnyComputer, such an entry leaves the plain name open to
+// the programs on this computer: they cannot have been attached elsewhere, so the record knows them.
 const unknownHosts Protocol = "unknown"
+
+func unknownKey(gateway string, first int) hostKey {
+	return hostKey{Protocol: unknownHosts, Name: gateway + "/" + strconv.Itoa(first)}
+}
 
 // unknown decodes an entry for unknownHosts.
 func (s staleHost) unknown() (gateway string, first int, isUnknown bool) {
@@ -191,8 +201,7 @@ func (a *attachments) closeNamesLocked(doubt Doubt, volumes []string) {
 // refuseUnknownLocked refuses the hosts that a gateway may have admitted under the generation first,
 // or a later one.
 func (a *attachments) refuseUnknownLocked(name, gateway string, first int) {
-	hosts := hostKey{Protocol: unknownHosts, Name: gateway + "/" + strconv.Itoa(first)}
-	a.markLocked(name, staleHost{hosts, a.names[name].Generation + a.skip(), time.Now().UTC()})
+	a.markLocked(name, staleHost{unknownKey(gateway, first), a.names[name].Generation + a.skip(), time.Now().UTC()})
 }
 
 // randomSkip keeps a new generation apart from those that another gateway has issued unseen, one at

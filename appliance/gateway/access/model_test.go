@@ -171,11 +171,11 @@ func (m *model) start(g *modelGateway) {
 	table, err := Open(durable.On(unsyncedFS{}), g.dir, report)
 	m.must(err)
 	table.Witness = g.witness
+	table.attachments.skip = func() int { return 1000 + m.rng.IntN(1<<40) } // no collision by chance
 	m.must(table.KeepAttachments(recordfile.File(filepath.Join(g.dir, "attachments.json")), report))
 
 	g.table = table
 	g.table.Gateway = g.name
-	g.table.attachments.skip = func() int { return 1000 + m.rng.IntN(1<<40) } // no collision by chance
 }
 
 func (m *model) replicate() {

@@ -35,7 +35,7 @@ func (s staleHost) refuses(c Client, client hostKey) bool {
 
 	hadStarted := !client.Process.startedAfter(s.Since)
 	if gateway, first, isUnknown := s.unknown(); isUnknown {
-		wouldBeRecorded := gateway != string(AnyComputer) && isLocalProgram(c)
+		wouldBeRecorded := c.Generation == 0 && gateway != string(AnyComputer) && isLocalProgram(c)
 		return c.Generation >= first && hadStarted && !wouldBeRecorded
 	}
 	return s.hostKey == client || (s.mayBe(client) && hadStarted && !s.Process.ended())
