@@ -95,8 +95,8 @@ type Options struct {
 	Bucket     Bucket     // where store packs are uploaded; the zero value keeps them on the nodes
 
 	// DiskPlace returns an error if a path on this machine must not be a standby disk. It is called
-	// before each open. nil allows all.
-	DiskPlace func(path string) error
+	// before each open. isNew is set until the disk has been written to. nil allows all.
+	DiskPlace func(path string, isNew bool) error
 	// DiskPlaces are the locations that the node's administrator allows for standby disks.
 	DiskPlaces disk.Allowlist
 	// Unlisted limits the locations if the administrator has listed none. It may be nil.

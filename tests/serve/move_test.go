@@ -94,18 +94,25 @@ func TestSiteMovesForGood(t *testing.T) {
 	s.refused(s.p1, "failback gw1")
 	s.refused(s.p1, "failback web")
 	s.shows(s.gw1, "status", "is retired")
+	s.must(s.gw1.Stop())
+	s.gw1 = s.start(s.gw1.Spec)
+	s.shows(s.gw1, "status", "is retired")
 	s.weir(s.gw1, "status --check")
 
 	report := s.weir(s.p1, "report")
 	s.has(report, "gw2/shop", "one computer")
 	s.lacks(report, " protected")
 
-	// A stopped gateway does not lock the files that are its volumes.
+	// A stopped gateway does not lock the files that are its volumes, whether they have moved to it or
+	// it has adopted them.
+	s.must(os.WriteFile(s.path("standby/own.img"), make([]byte, 4<<20), 0o600))
+	s.weir(s.gw2, "volume create own --group shop --adopt", s.path("standby/own.img"))
 	s.must(s.gw2.Stop())
 	s.must(os.Symlink("web.img", s.path("standby/link.img")))
 	for _, file := range []string{"web.img", "link.img"} {
-		s.refused(s.p1, "disk add web raw "+s.path("standby/"+file), "is volume web itself")
+		s.refused(s.p1, "disk add web raw "+s.path("standby/"+file), "is itself a volume of group shop")
 	}
+	s.refused(s.p1, "disk add web raw "+s.path("standby/own.img")+" --policy overwrite", "is itself a volume of group shop")
 	s.gw2 = s.start(s.gw2.Spec)
 
 	s.weir(s.gw2, "volume create more 1M --group shop")

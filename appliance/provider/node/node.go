@@ -66,8 +66,11 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		MemoryBytes:  s.proc.Memory.Node,
 		ReserveBytes: s.proc.PackReserve(),
 		ScrubEvery:   time.Duration(s.proc.Config.ScrubEvery),
-		DiskPlace: func(path string) error {
-			return cmp.Or(s.proc.CheckOutsideData(config.Disk{Place: path}), s.Seeds.CheckNotSeed(path))
+		DiskPlace: func(path string, isNew bool) error {
+			if err := cmp.Or(s.proc.CheckOutsideData(config.Disk{Place: path}), s.Seeds.CheckNotSeed(path)); err != nil || !isNew {
+				return err
+			}
+			return s.proc.CheckNoVolume(path)
 		},
 		DiskPlaces:        places,
 		Revocations:       s.Revocations,

@@ -22,7 +22,7 @@ func (s *Store) DiskCandidates(gateway string, taken []string) []disk.Candidate 
 	}
 
 	return slices.DeleteFunc(all, func(c disk.Candidate) bool {
-		reserved := s.opt.DiskPlace != nil && s.opt.DiskPlace(c.Place) != nil
+		reserved := s.opt.DiskPlace != nil && s.opt.DiskPlace(c.Place, true) != nil
 		foreign := gateway != "" && !s.Claims.openTo(gateway, c.Spec())
 		return reserved || foreign
 	})

@@ -126,7 +126,7 @@ func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks Reb
 // openDisk opens a standby disk, unless this machine uses its path for something else or does not
 // allow it. Gateways choose the path, and know nothing about this machine.
 func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
-	if err := s.allowPlace(st); err != nil {
+	if err := s.allowPlace(st, isNew); err != nil {
 		return nil, false, err
 	}
 	if s.opt.Unlisted != nil {
@@ -146,9 +146,9 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	return b, created, nil
 }
 
-func (s *Store) allowPlace(st disk.Spec) error {
+func (s *Store) allowPlace(st disk.Spec, isNew bool) error {
 	if s.opt.DiskPlace != nil && st.Kind != disk.NBD {
-		if err := s.opt.DiskPlace(st.Place); err != nil {
+		if err := s.opt.DiskPlace(st.Place, isNew); err != nil {
 			return fmt.Errorf("%w: %w", disk.ErrSpec, err)
 		}
 	}
@@ -161,7 +161,7 @@ func (s *Store) allowPlace(st disk.Spec) error {
 // InspectPlace describes the place of a disk that has not been added. It reveals nothing about a
 // place that openDisk would refuse.
 func (s *Store) InspectPlace(st disk.Spec) *rpc.Place {
-	if s.allowPlace(st) != nil {
+	if s.allowPlace(st, false) != nil {
 		return nil
 	}
 

@@ -18,7 +18,7 @@ func TestDiskPlaceIsTheMachinesToJudge(t *testing.T) {
 	claims := &Claims{dir: t.TempDir(), read: func(look func(*meta.State)) { look(meta.New()) }}
 	n := &Store{
 		Claims: claims,
-		opt: Options{DiskPlace: func(path string) error {
+		opt: Options{DiskPlace: func(path string, _ bool) error {
 			if path == own {
 				return errOwn
 			}

@@ -35,7 +35,7 @@ type Options struct {
 	MemoryBytes  int64
 	Writeback    *writeback.Pacer
 	Encryption   Encryption
-	DiskPlace    func(path string) error
+	DiskPlace    func(path string, isNew bool) error
 	DiskPlaces   disk.Allowlist
 	Unlisted     *UnlistedPlaces // nil: only DiskPlaces applies
 	Logger       *slog.Logger
