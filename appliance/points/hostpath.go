@@ -14,8 +14,8 @@ import (
 // mountDepthMax limits how many leading directories of a path may belong to a mount point.
 const mountDepthMax = 16
 
-// windowsPath matches a path that starts with a drive or a server.
-var windowsPath = regexp.MustCompile(`^(?:[A-Za-z]:|\\)(\\.*)$`)
+// windowsPath matches a path that starts with a drive, a server or a backslash.
+var windowsPath = regexp.MustCompile(`^(?:[A-Za-z]:|\\)?(\\.*)$`)
 
 // hostPath is a path that may be as a host shows it. A volume does not record where it is mounted, so
 // the part of the path that lies within the volume is found by trying.

@@ -208,6 +208,7 @@ func TestCandidatesOfHostPaths(t *testing.T) {
 		"/mnt/files/a.txt ":  {"/mnt/files/a.txt", "/files/a.txt", "/a.txt"},
 		`D:\docs\a.txt`:      {"/docs/a.txt", "/a.txt"},
 		`\\server\share\a`:   {"/server/share/a", "/share/a", "/a"},
+		`\docs\a.txt`:        {"/docs/a.txt", "/a.txt"},
 		"partition 2:/etc/a": {"partition 2:/etc/a"},
 		`a\xff`:              {`a\xff`},
 	} {

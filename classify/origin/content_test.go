@@ -40,6 +40,10 @@ func TestContentAgainstKernel(t *testing.T) {
 					checkReads(t, files, p, e)
 				}
 			}
+
+			if other, err := files.Find(t.Context(), "/BIG"); err != nil || (other != nil) != (m.kind == "ntfs") {
+				t.Errorf("a name in another case finds %+v, %v", other, err)
+			}
 		})
 	}
 }

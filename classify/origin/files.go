@@ -334,8 +334,10 @@ func (f *FileAt) Runs() []fs.Run {
 }
 
 // lookUp returns the inode at the clean path p of a file system, or nil if there is none. It does
-// not follow symbolic links.
+// not follow symbolic links. On NTFS, it accepts another case, as Windows does, but prefers the
+// exact name.
 func lookUp(ctx context.Context, s layout.Found, p string) (*fs.Inode, error) {
+	ignoresCase := s.Kind() == "ntfs"
 	at, err := s.Inode(s.Root())
 	for rest := p; err == nil && at != nil && rest != "/" && rest != ""; {
 		if err := ctx.Err(); err != nil {
@@ -346,10 +348,13 @@ func lookUp(ctx context.Context, s layout.Found, p string) (*fs.Inode, error) {
 		name, rest = first(rest)
 		child, found := uint64(0), false
 		err = s.ReadDir(at, func(b []byte, number uint64) bool {
-			if string(b) == name && !s.Reserved(number) {
-				child, found = number, true
+			exact := string(b) == name
+			similar := ignoresCase && !found && strings.EqualFold(string(b), name)
+			if s.Reserved(number) || (!exact && !similar) {
+				return true
 			}
-			return !found
+			child, found = number, true
+			return !exact
 		})
 		if err != nil || !found {
 			return nil, err
