@@ -39,7 +39,7 @@ func showContent(p *output.Printer, f estimate.Forecast) {
 	space := f.Space
 	p.Row("data", fmt.Sprintf("%s on %s of disks, which take %s to read",
 		output.Size(f.Data), output.Size(size), roughTime(f.ReadSeconds)))
-	p.Row("gateway", fmt.Sprintf("%s if imported, or %s if adopted, and up to %s of write logs",
+	p.Row("gateway", fmt.Sprintf("%s if imported or kept as a copy of VMs, or %s if adopted, and up to %s of write logs",
 		output.Size(space.Imported), output.Size(space.Adopted), output.Size(space.WriteLog)))
 	p.Row("standby site", fmt.Sprintf("%s: %s of standby disks, and %s of store at each node",
 		output.Size(space.StandbyDisks+space.Store), output.Size(space.StandbyDisks), output.Size(space.Store)))

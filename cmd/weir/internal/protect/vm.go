@@ -33,13 +33,13 @@ func vmCommand() *cobra.Command {
 	r := &cli.Remote{}
 
 	c := &cobra.Command{
-		Use:   "vm [NAME]",
+		Use:   "vm [NAME...]",
 		Short: "Protect a QEMU virtual machine on the gateway's host while it runs",
-		Args:  cobra.MaximumNArgs(1),
+		Args:  cobra.ArbitraryArgs,
 		Long: "The gateway copies the VM's disks, and then sends what has changed at every interval. The VM keeps running on its own\n" +
 			"disks. Protection continues across restarts of the gateway and of the VM, until weir protect stop.\n\n" +
 			"To change the settings, run the command again; the settings that you leave out are kept. All paths are on the gateway's host.",
-		Example:     "  weir protect vm web\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
+		Example:     "  weir protect vm web db\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
 		Annotations: cli.Properties{Target: cli.TheSource}.Annotations(),
 	}
 
@@ -58,9 +58,10 @@ func vmCommand() *cobra.Command {
 		o.request.NoFreeze = given("freeze") && !o.request.Freeze
 
 		return r.Do(func(d *client.Client) error {
-			result, err := o.protect(c, d)
-			if err == nil {
-				err = r.Print(c, result, func(p *output.Printer) { o.show(p, result) })
+			result, err := o.protectEach(c, d, args)
+			if err == nil || len(result.Items) > 0 {
+				printErr := r.Print(c, result, func(p *output.Printer) { o.show(p, result) })
+				err = cmp.Or(err, printErr)
 			}
 			for _, s := range result.Skipped {
 				if s.Failed && err == nil {
@@ -92,10 +93,10 @@ func vmCommand() *cobra.Command {
 // complete fills in the rest of the request.
 func (o *vmOptions) complete(args []string) (err error) {
 	switch {
-	case o.request.All == (len(args) == 1):
+	case o.request.All == (len(args) > 0):
 		return fmt.Errorf("%w: give either the name of a VM or --all", exit.ErrUsage)
-	case len(args) == 1:
-		o.request.Name = args[0]
+	case len(args) > 1 && o.request.Machine+o.request.QMP != "":
+		return fmt.Errorf("%w: --as and --qmp apply to one VM, so give only one name", exit.ErrUsage)
 	}
 
 	if err := o.common.Check(); err != nil {
@@ -113,6 +114,25 @@ func (o *vmOptions) complete(args []string) (err error) {
 	}
 
 	return err
+}
+
+// protectEach stops at the first VM that is refused, and then also returns the earlier results.
+func (o *vmOptions) protectEach(c *cobra.Command, d *client.Client, names []string) (all api.VMProtectResult, _ error) {
+	if o.request.All {
+		names = []string{""}
+	}
+
+	for _, name := range names {
+		o.request.Name = name
+		result, err := o.protect(c, d)
+		if err != nil {
+			return all, err
+		}
+		result.Items = append(all.Items, result.Items...)
+		result.Skipped = append(all.Skipped, result.Skipped...)
+		all = result
+	}
+	return all, nil
 }
 
 func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectResult, error) {
