@@ -35,7 +35,7 @@ func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.Plan
 	ids := groups.byName()
 	names := slices.DeleteFunc(groups.unplanned(all, gateway), func(group string) bool { return others != nil && groups[ids[group]].GetMachine().GetKind() != "" })
 	var served []string
-	draft := func(nics []api.MachineNIC) *plan {
+	draft := func(nics []recoveryplan.NIC) *plan {
 		hypervisor := cmp.Or(slices.Sorted(maps.Keys(s.proc.Config.Hypervisors))...)
 		p := &plan{planRecord: planRecord{Plan: recoveryplan.Draft(name, hypervisor, nics, names, others), GroupIDs: ids}}
 		recoveryplan.ServeFirst(&p.Plan, served)
@@ -49,13 +49,13 @@ func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.Plan
 			"%s", api.Step("to list the plans, and the groups that are in none", "weir recovery list"))
 	}
 
-	var nics []api.MachineNIC
+	var nics []recoveryplan.NIC
 	for id := range members {
 		m, _ := s.newestMachine(ctx, groups[id]) // the readiness check reports an error
 		if holdsOnlyData(groups[id], m) {
 			served = append(served, describe.GroupName(groups[id]))
 		} else {
-			nics = append(nics, m.Definition.NICs...)
+			nics = append(nics, recoveryplan.NICsOf(groups[id].GetMachine().GetKind(), m)...)
 		}
 	}
 

@@ -26,8 +26,9 @@ const temporaryGrace = time.Minute
 // volumeMove is one attempt to move a gateway, or one of its groups, to this site.
 type volumeMove struct {
 	*Service
-	name   string // as in the request
-	report func(api.Progress)
+	name         string // as in the request
+	stopMachines bool   // likewise
+	report       func(api.Progress)
 
 	plans  []*plan
 	groups groupSet
@@ -43,7 +44,7 @@ func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report
 		return api.Move{}, fmt.Errorf("%w: a cutover has no dry run", api.ErrInvalid)
 	}
 
-	v := &volumeMove{Service: s, name: in.Name, report: report}
+	v := &volumeMove{Service: s, name: in.Name, stopMachines: in.StopMachines, report: report}
 	if err := v.selectGroups(ctx); err != nil {
 		return api.Move{}, err
 	}
@@ -279,14 +280,16 @@ func (v *volumeMove) draftTheRest(ctx context.Context) (*api.RecoveryPlan, error
 	}
 
 	var served, machines []string
-	var nics []api.MachineNIC
+	var nics []recoveryplan.NIC
 	for _, group := range slices.Sorted(maps.Keys(ids)) {
 		if !v.isMachine(ids[group]) {
 			served = append(served, group)
 			continue
 		}
-		m, _ := v.newestMachine(ctx, v.groups[ids[group]]) // the readiness check reports an error
-		machines, nics = append(machines, group), append(nics, m.Definition.NICs...)
+		g := v.groups[ids[group]]
+		m, _ := v.newestMachine(ctx, g) // the readiness check reports an error
+		machines = append(machines, group)
+		nics = append(nics, recoveryplan.NICsOf(g.GetMachine().GetKind(), m)...)
 	}
 
 	draft := api.RecoveryPlan{Name: name}
@@ -324,8 +327,12 @@ func (v *volumeMove) checkDestination(ctx context.Context) error {
 			return err
 		}
 		if problems != "" {
-			return api.Advise(fmt.Errorf("%w: nothing was changed, because this site is not ready:\n%s", api.ErrConflict, problems),
-				"remove the cause, or move the other groups by name. The move follows a recovery plan if you set one")
+			advice := []string{"remove the cause, or move the other groups by name"}
+			if draft != nil && p.name() == draft.Name && len(draft.Networks) > 0 {
+				advice = append(advice, api.Step("to connect all machines to one bridge, first set a recovery plan",
+					"weir recovery new site --gateway "+shell.Word(v.gateway())+" --bridge BRIDGE --set"))
+			}
+			return api.WithAdvice(fmt.Errorf("%w: nothing was changed, because this site is not ready:\n%s", api.ErrConflict, problems), advice...)
 		}
 	}
 	return nil
@@ -477,7 +484,11 @@ func (v *volumeMove) hasLeftHome(ctx context.Context, id string) bool {
 }
 
 func (v *volumeMove) repeatAdvice() string {
-	return api.Step("no write is lost. Remove the cause, and continue with", api.MoveCommand(v.name))
+	command := api.MoveCommand(v.name)
+	if v.stopMachines {
+		command += " --yes"
+	}
+	return api.Step("no write is lost. Remove the cause, and continue with", command)
 }
 
 // serve serves the groups that their gateway has cut over by itself, and describes all served groups.

@@ -9,11 +9,25 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// NIC is a network interface of a machine.
+type NIC struct {
+	api.MachineNIC
+	Physical bool // its network has only the name of a server's card, which says nothing about a bridge
+}
+
+// NICsOf returns the interfaces of a machine of a kind.
+func NICsOf(kind string, m api.Machine) (nics []NIC) {
+	for _, nic := range m.Definition.NICs {
+		nics = append(nics, NIC{nic, kind == api.SourceServer})
+	}
+	return nics
+}
+
 // Draft returns a plan that starts the groups, and the other machines unless others is nil, in one
 // step. nics are the interfaces of them all. A network for which an administrator has to choose a
 // bridge is mapped to "". Later networks stay unconnected, so that a source host cannot choose a
 // bridge of the standby site.
-func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, others *api.PlanOthers) api.RecoveryPlan {
+func Draft(name, hypervisor string, nics []NIC, groups []string, others *api.PlanOthers) api.RecoveryPlan {
 	p := api.RecoveryPlan{
 		Name:             name,
 		ObjectiveSeconds: 900,
@@ -23,11 +37,13 @@ func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, othe
 	}
 
 	for _, nic := range nics {
-		p.Networks[NetworkOf(nic)] = cmp.Or(p.Networks[NetworkOf(nic)], NetworkMap{Same: true}.Bridge(nic))
+		network := NetworkOf(nic.MachineNIC)
+		p.Networks[network] = cmp.Or(p.Networks[network], NetworkMap{Same: !nic.Physical}.Bridge(nic.MachineNIC))
 	}
 
 	if len(p.Networks) == 1 { // a guess cannot join two networks
-		p.Networks[NetworkOf(nics[0])] = cmp.Or(p.Networks[NetworkOf(nics[0])], "br0")
+		network := NetworkOf(nics[0].MachineNIC)
+		p.Networks[network] = cmp.Or(p.Networks[network], "br0")
 	}
 
 	m := api.PlanMachine{Step: 1, Hypervisor: cmp.Or(hypervisor, "kvm1"), WithinSeconds: defaultWithin.Seconds()}

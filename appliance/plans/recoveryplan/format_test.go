@@ -21,14 +21,23 @@ func TestFormatKeepsThePlan(t *testing.T) {
 }
 
 func TestDraftJoinsNoNetworks(t *testing.T) {
-	several := []api.MachineNIC{{Network: "br0"}, {Network: "br1"}, {Network: "VM Network: 1"}, {Network: "ovs", PortGroup: "dmz"}}
+	nicsOf := func(kind string, nics ...api.MachineNIC) []NIC {
+		var m api.Machine
+		m.Definition.NICs = nics
+		return NICsOf(kind, m)
+	}
+	several := nicsOf(api.SourceVM, []api.MachineNIC{{Network: "br0"}, {Network: "br1"}, {Network: "VM Network: 1"}, {Network: "ovs", PortGroup: "dmz"}}...)
+	server := nicsOf(api.SourceServer, api.MachineNIC{Network: "eno1"})
+
 	for _, c := range []struct {
-		nics         []api.MachineNIC
+		nics         []NIC
 		bridge, want string
 	}{
 		{several, "", "map[br0:br0 br1:br1]"},
 		{several[2:], "", "map[]"},
 		{several[2:3], "", "map[VM Network: 1:br0]"},
+		{server, "", "map[eno1:br0]"},
+		{append(server, several[0]), "", "map[br0:br0]"},
 		{several, "lan", "map[VM Network: 1:lan br0:lan br1:lan ovs/dmz:lan]"},
 	} {
 		source := Complete(Format(Draft("shop", "kvm2", c.nics, []string{"gw1/db", "gw1/wiki"}, &api.PlanOthers{})), c.bridge, []string{"agent"})
