@@ -16,10 +16,11 @@ type siteMoves struct {
 	Admin   bool
 }
 
-// moveSource is a gateway at another site that has attached volumes.
+// moveSource is a gateway at another site that has attached volumes or machines.
 type moveSource struct {
 	Console         gatewayLink
 	Groups, Volumes []string
+	Machines        []string
 }
 
 func (v *visit) siteMoves() siteMoves {
@@ -41,23 +42,24 @@ func (v *visit) siteMoves() siteMoves {
 	byTitle := func(a, b api.Group) int { return cmp.Compare(a.Title(), b.Title()) }
 	for _, g := range slices.SortedFunc(slices.Values(v.status.Groups), byTitle) {
 		atHome := g.Awaited() && g.Home() == "" && g.Elsewhere == nil
-		if !atHome || !g.Attached() || startsAsMachine(v.status, list, g.ID) {
+		if !atHome {
 			continue
 		}
 
 		atThisSite := slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return h.Gateway == g.Gateway.Name && h.Standby })
+		isMachine := !g.Attached() || startsAsMachine(v.status, list, g.ID)
 		switch {
 		case g.Recovery.OneComputer:
 			moves.Alone = append(moves.Alone, g.Volumes...)
 		case !atThisSite:
-			moves.addSource(v.gatewayLink(list, g.Gateway.Name), g)
+			moves.addSource(v.gatewayLink(list, g.Gateway.Name), g, isMachine)
 		}
 	}
 
 	return moves
 }
 
-func (m *siteMoves) addSource(gateway gatewayLink, g api.Group) {
+func (m *siteMoves) addSource(gateway gatewayLink, g api.Group, isMachine bool) {
 	i := slices.IndexFunc(m.Sources, func(s moveSource) bool { return s.Console.Name == gateway.Name })
 	if i < 0 {
 		i = len(m.Sources)
@@ -66,5 +68,9 @@ func (m *siteMoves) addSource(gateway gatewayLink, g api.Group) {
 
 	source := &m.Sources[i]
 	source.Groups = append(source.Groups, g.Title())
-	source.Volumes = append(source.Volumes, g.Volumes...)
+	if isMachine {
+		source.Machines = append(source.Machines, g.Title())
+	} else {
+		source.Volumes = append(source.Volumes, g.Volumes...)
+	}
 }

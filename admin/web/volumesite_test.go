@@ -111,3 +111,12 @@ func TestRestoreLeadsToTheFormerGroup(t *testing.T) {
 	expectPage(t, site, "/groups/g1/restore?volume=vm1&time=1+hour+ago", "/groups/g0/restore?time=", "Restore from group gateway-0/main")
 	expectPage(t, site, "/groups/g1/restore?volume=other&time=1+hour+ago", "!Restore from group")
 }
+
+func TestMoveAsksBeforeItStopsMachines(t *testing.T) {
+	f := nodeWithVolumes()
+	site := newSite(t, f)
+	expectPage(t, site, "/migrations", "Move gw1 to this site", "will serve", "!stop_machines")
+
+	f.change(func(st *api.Status) { st.Groups[0].RoundSeconds = 30 })
+	expectPage(t, site, "/migrations", "These machines will start here: gw1/db", `name="stop_machines"`, "!will serve")
+}

@@ -15,7 +15,7 @@ await scenario(async () => {
     await region.getByLabel("to confirm").fill("gw1");
     await region.getByRole("button", { name: button }).click();
   };
-  const move = () => submit("Move the volumes of gw1", "Move volumes");
+  const move = () => submit("Move gw1 to this site", "Move to this site");
 
   await step("the gateway refers to the node, which offers the move", node, async () => {
     await firstLogin(node);
@@ -61,7 +61,7 @@ await scenario(async () => {
     await node.getByLabel("Groups to move").selectOption("all");
     await move();
     await sees(node, ".outcome", "serves the volumes of gw1/web");
-    await node.getByRole("button", { name: "Move volumes" }).waitFor({ state: "detached" });
+    await node.getByRole("button", { name: "Move to this site" }).waitFor({ state: "detached" });
     for (const volume in patterns) {
       await must(facts.standby, volume, "read");
       if ((await io(facts.home, volume, "write")).code === 0) throw new Error(`the old gateway accepts writes to ${volume}`);
@@ -80,7 +80,7 @@ await scenario(async () => {
     await sees(node, "main", "One computer");
     if (await node.getByText("Protected", { exact: true }).count()) throw new Error("volumes without another copy are called protected");
     await accessible(node, "overview");
-    await node.getByRole("link", { name: "Keep the volumes here" }).click();
+    await node.getByRole("link", { name: "Finish the move" }).click();
     await submit("Finish the move from gw1", "Finish the move");
     await sees(node, "#moves", "One computer has all copies of volumes db, mail and web");
     const result = await sees(node, ".outcome", "Gateway gw1 is revoked"); // it outlasts its form
