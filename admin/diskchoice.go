@@ -83,7 +83,7 @@ func (c chosenDisk) request(v api.Volume) api.DiskAdd {
 		add.Kind = "raw"
 	case c.State == api.CandidateDirectory:
 		add.Kind = "raw"
-		add.Place = path.Join(c.Place, fmt.Sprintf("%s-%.8s.img", v.Name, v.ID)) // earlier volumes and other gateways may use the name
+		add.Place = api.StandbyFile(c.Place, v.Name, v.ID)
 	case c.erase:
 		add.Policy = "erase"
 	}

@@ -1,5 +1,10 @@
 package api
 
+import (
+	"fmt"
+	"path"
+)
+
 // Defaults are the settings of all present and future machines that have none of their own.
 type Defaults struct {
 	Retention        Retention `json:"retention" doc:"it also applies to groups of attached volumes"`
@@ -18,4 +23,10 @@ type DefaultsSet struct {
 	StandbyDirectory *string    `json:"standby_directory,omitempty" doc:"an absolute path at the node; empty: none. Existing standby disks stay where they are"`
 	StandbyNode      string     `json:"standby_node,omitempty" doc:"the node that has the directory; absent: unchanged, at first the node that answers"`
 	DryRun           bool       `json:"dry_run,omitempty"`
+}
+
+// StandbyFile returns the path of a volume's standby disk in a directory. It includes a part of the
+// volume's ID, because earlier volumes and other gateways may use the name.
+func StandbyFile(directory, name, id string) string {
+	return path.Join(directory, fmt.Sprintf("%s-%.8s.img", name, id))
 }

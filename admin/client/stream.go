@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"syscall"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -34,6 +35,11 @@ func (c *Client) stream(ctx context.Context, call *calls.Spec, in any, visit fun
 		return fmt.Errorf("%w: %w", api.ErrTimeout, context.Cause(ctx))
 	}
 	return err
+}
+
+// IsConnectionLost reports whether the daemon has ended during a call.
+func IsConnectionLost(err error) bool {
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // readStream parses server-sent events (WHATWG HTML, section 9.2.6) of one data line each until

@@ -6,16 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/noreturn"
 	"github.com/weirstor/weir/appliance/failover/serveorder"
 	"github.com/weirstor/weir/appliance/gateway/gate"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -85,9 +88,36 @@ func (s *Coordinator) FinishMove(ctx context.Context, in api.MoveRequest, report
 	return f.result, nil
 }
 
+// adoptionWait is how long after its cutover a machine is expected to get a protector at this site.
+const adoptionWait = 2 * time.Minute
+
+// awaitAdoptions reads the site. A finish right after the cutover would otherwise leave the machines
+// out.
+func (f *finishing) awaitAdoptions(ctx context.Context) (err error) {
+	isArriving := func(g *rpc.GroupStatus) bool {
+		m := g.GetMachine()
+		recent := f.proc.Clock.Now().Sub(describe.Time(m.GetLive().GetSince())) < adoptionWait
+		awaited := m.GetKind() != "" && m.GetLive().GetCutover() && describe.HomeGateway(g) == f.result.Gateway
+		return awaited && recent && !isProtectedHere(g)
+	}
+
+	for {
+		if f.site, err = readSite(ctx, f.proc, f.cluster, f.clones); err != nil || !slices.ContainsFunc(f.site.all, isArriving) {
+			return err
+		}
+		if err := backoff.Sleep(ctx, cluster.PollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func isProtectedHere(g *rpc.GroupStatus) bool {
+	return !describe.HasLeft(g) && describe.HasProtector(g)
+}
+
 // findGroups finds no group, and returns no error, if the move is already finished.
-func (f *finishing) findGroups(ctx context.Context) (err error) {
-	if f.site, err = readSite(ctx, f.proc, f.cluster, f.clones); err != nil {
+func (f *finishing) findGroups(ctx context.Context) error {
+	if err := f.awaitAdoptions(ctx); err != nil {
 		return err
 	}
 
@@ -100,7 +130,7 @@ func (f *finishing) findGroups(ctx context.Context) (err error) {
 		isMachine := m.GetKind() != "" && m.GetLive() != nil && !describe.Retired(g)
 		switch {
 		case describe.HomeGateway(g) != gateway, !isMachine && !describe.Served(g):
-		case isMachine && (describe.HasLeft(g) || !describe.HasProtector(g)):
+		case isMachine && !isProtectedHere(g):
 			f.note("Machine " + m.GetName() + " is left out, because no gateway of this site protects it yet. When one does, repeat the command.")
 		case isMachine && describe.AwayAfterFailover(m) && !f.result.Revoked: // the guard of its original needs the record
 			f.note(api.Step("Machine "+m.GetName()+" is left out, because it was failed over. To keep it here, make sure that its original cannot start, "+

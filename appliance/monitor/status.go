@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/monitor/firstcopies"
 	"github.com/weirstor/weir/appliance/monitor/judge"
 	"github.com/weirstor/weir/appliance/monitor/nodehealth"
+	"github.com/weirstor/weir/appliance/seed"
 	"github.com/weirstor/weir/appliance/space"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -185,7 +186,7 @@ func recoveryHealth(st *api.Status) api.Health {
 func (s *Overview) retired() bool {
 	o := s.cluster.Outage()
 	return o != nil && o.Revoked && len(s.groups.Volumes()) == 0 && len(s.groups.Serving()) == len(s.groups.All()) &&
-		len(daemon.ReadOldDisks(s.proc.Config.Data)) > 0
+		seed.HasMovedAway(s.proc.Config.Data)
 }
 
 func (s *Overview) componentHealth(st *api.Status) api.Health {
@@ -243,7 +244,7 @@ func (s *Overview) Status() api.Status {
 func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
 	st := s.gatherStatus()
 	list, err := s.Machines()
-	if err != nil || st.Cluster == nil && !list.Stale { // the daemon is starting, or has reached the cluster since st was gathered
+	if err != nil || (st.Cluster == nil && !list.Stale) { // the daemon is starting, or has reached the cluster since st was gathered
 		return st, judge.SiteVerdict{}
 	}
 

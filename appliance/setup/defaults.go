@@ -2,6 +2,8 @@ package setup
 
 import (
 	"context"
+	"path/filepath"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -18,6 +20,13 @@ func (p *planner) setStandbyDirectory() {
 	}
 
 	dir := dirs[len(dirs)-1] // the one that this set-up has added, if any
+
+	// After an earlier move in the other direction, the old disks have the names of the new ones.
+	if files, _ := filepath.Glob(filepath.Join(dir, "*.weir")); len(files) > 0 && len(p.oldDisks) > 0 {
+		dir = filepath.Join(dir, time.Now().Format("20060102T150405"))
+		p.directory(dir, p.user, 0o711, "standby disks")
+	}
+
 	p.add(func(ctx context.Context) error {
 		return atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) error {
 			placement, err := client.Do(ctx, node, calls.GetPlacement, calls.None{})

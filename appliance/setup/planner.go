@@ -41,6 +41,7 @@ type planner struct {
 	volumesOnly   bool         // libvirt is not installed
 	leavesOwnNode bool         // the gateway of a standby host gets a standby host of its own
 	rejoins       bool         // the revoked gateway of a source host becomes that of a standby host
+	oldDisks      []string     // see oldDisks; only for a standby host
 	changes       []Change
 }
 

@@ -63,6 +63,8 @@ type Options struct {
 	PairDir func(data string) string
 	// Warn shows a problem that does not stop the set-up.
 	Warn func(text string)
+	// Progress shows the progress of a long change until done is called.
+	Progress func() (report func(api.Progress), done func())
 }
 
 // Change is one step of a set-up. Steps must be applied in order.
@@ -182,6 +184,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 			gateway.role.Data(), gateway.role.ConfigFile())
 	}
 
+	p.oldDisks = oldDisks()
 	p.linkSource(standbyHost)
 	p.libvirtAccess()
 	if err := p.configureNode(); err != nil {
@@ -218,6 +221,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	awaitsJoin := gateway.exists && (gateway.identity == nil || p.rejoins)
 	if node.identity == nil || (node.Bootstrap && awaitsJoin) {
 		p.setStandbyDirectory()
+		p.seedOldDisks()
 	}
 
 	if gateway.identity == nil {
@@ -372,7 +376,12 @@ func (p *planner) configureNode() error {
 	if !p.volumesOnly {
 		writable = append(writable, p.serveClones()...)
 		p.platformDirectories()
+	}
+	if !p.volumesOnly || len(p.oldDisks) > 0 {
 		lines = slices.Clone(overridePermissions)
+	}
+	if len(p.oldDisks) > 0 { // the gateway could adopt disks anywhere
+		lines = append(lines, "ProtectHome=read-only")
 	}
 
 	for _, dir := range writable {

@@ -124,7 +124,7 @@ func (s *diskServer) detach(gateway *host) {
 func (s *diskServer) expectOnStandbyDisks(node *host) {
 	s.t.Helper()
 	for _, d := range s.disks {
-		node.run(fmt.Sprintf(`disk='/srv/standby/%s.img?offset=1048576'
+		node.run(fmt.Sprintf(`disk="$(ls /srv/standby/%s-*.img)?offset=1048576"
 			debugfs -R "cat /history" "$disk" | cmp - <(seq %d)
 			debugfs -R "cat /old" "$disk" | cksum`, d.volume, d.last), d.checksum)
 	}

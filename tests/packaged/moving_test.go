@@ -1,6 +1,7 @@
 package packaged
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -33,7 +34,8 @@ type siteMove struct {
 	volumes        []string
 
 	random *rand.Rand
-	victim *daemon // is killed during the next command
+	victim *daemon       // is killed during the next command
+	within time.Duration // from the start of that command; 0 means a few round trips
 }
 
 // daemon is a service of the package on a computer.
@@ -76,6 +78,15 @@ func (m *siteMove) start() {
 		m.volumes = append(m.volumes, "wiki", "work")
 	}
 
+	m.startSites()
+	if m.server != nil {
+		m.server.connect(map[*host]string{m.gw1: gatewayAddress, m.p1: standbyAddress})
+		m.server.handDisksTo(m.gw1)
+	}
+}
+
+// startSites starts both hosts and their line. gw1 gets the image of the volume web.
+func (m *siteMove) startSites() {
 	m.p1 = m.startHost("p1")
 	m.gw1 = m.startHost("gw1")
 	line, err := harness.NewLineBetween(m.gw1.pid, m.p1.pid, "eth0", movingLine, m.random.Uint64())
@@ -85,11 +96,7 @@ func (m *siteMove) start() {
 	m.p1.setAddress(standbyAddress)
 	m.gw1.setAddress(gatewayAddress)
 
-	m.gw1.run(fmt.Sprintf("head -c %dM /dev/urandom >/srv/web.img", webMiB))
-	if m.server != nil {
-		m.server.connect(map[*host]string{m.gw1: gatewayAddress, m.p1: standbyAddress})
-		m.server.handDisksTo(m.gw1)
-	}
+	m.gw1.run(fmt.Sprintf("umask 077; head -c %dM /dev/urandom >/srv/web.img", webMiB))
 
 	m.page = guide.Follow(m.t, m.ctx, m.binary, "moving.md",
 		"Try it on a clone", "Move the site", "Finish the move", "Protect the site again")
@@ -117,7 +124,7 @@ func (m *siteMove) withKills(h *host) guide.Shell {
 		m.victim = nil
 
 		// A command takes several round trips, so the kill usually meets it at work.
-		delay := time.Duration(m.random.Int64N(int64(5 * movingLine.RoundTrip)))
+		delay := time.Duration(m.random.Int64N(int64(cmp.Or(m.within, 5*movingLine.RoundTrip))))
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
@@ -270,9 +277,7 @@ func (m *siteMove) protectAgain(oldDisks []string) {
 
 	token := joinToken.FindString(setUp)
 	m.page.Replace("TOKEN", token)
-	m.page.Replace("OLD-DISK", strings.Join(oldDisks, " "))
-	m.killNext(daemon{m.gw1, "provider"})
-	m.page.Run("seed add")
+	m.gw1.run("weir seed list", oldDisks...)
 
 	// QEMU writes before and after the restart of its gateway, in one session.
 	written := make(chan error, 1)
@@ -285,16 +290,9 @@ func (m *siteMove) protectAgain(oldDisks []string) {
 	m.page.Run("setup source")
 	check(m.t, <-written)
 
-	m.p1.await("weir status | grep 'group web has no standby disk'")
-	m.page.Run("disk add")
-	for _, volume := range m.volumes[1:] {
-		m.p1.run(fmt.Sprintf("weir disk add %[1]s raw /srv/standby/%[1]s.img", volume))
-	}
 	m.killNext(daemon{m.p1, "gateway"}, daemon{m.gw1, "provider"})
-	m.page.Run("wait web")
-	for _, volume := range m.volumes[1:] {
-		m.p1.run("weir wait " + volume)
-	}
+	m.page.Await("status --check", 0)
+	m.p1.run(fmt.Sprintf("weir disk list | grep -c ' clean ' | grep -x %d", len(m.volumes)))
 	if bytes := m.line.Back.Bytes.Load() - before; bytes > webMiB<<20/4 {
 		m.t.Errorf("%d bytes have crossed the line, although the seeds have nearly all data", bytes)
 	}
@@ -314,7 +312,7 @@ func (m *siteMove) checkBothSites() {
 	for _, volume := range m.volumes {
 		m.p1.run(fmt.Sprintf("weir wait %[1]s; weir verify %[1]s", volume), "equal")
 	}
-	m.gw1.run("cksum </srv/standby/web.img", m.p1.run("cat /srv/standby/web-*.img | cksum"))
+	m.gw1.run("cat /srv/standby/web-*.img | cksum", m.p1.run("cat /srv/standby/web-*.img | cksum"))
 	if m.server != nil {
 		m.server.expectOnStandbyDisks(m.gw1)
 	}
@@ -337,6 +335,8 @@ func (m *siteMove) moveBack() {
 	m.gw1.run("weir migrate finish p1 --yes")
 	m.p1.follow(m.p1.run("! weir setup standby", "nothing was changed"), "mv")
 	m.gw1.run("weir setup source --replace-standby " + joinToken.FindString(m.p1.run("weir setup standby")))
-	m.gw1.run("weir disk add web raw /srv/standby/again.img; weir wait web")
-	m.p1.run("cksum </srv/standby/again.img", m.gw1.run("cksum </srv/standby/web.img"))
+
+	// The old disks of p1 still have the usual names.
+	m.gw1.await("weir status --check; weir disk list | grep 'web.* clean '")
+	m.p1.run("cat /srv/standby/2*/web-*.img | cksum", m.gw1.run("cat /srv/standby/web-*.img | cksum"))
 }

@@ -118,9 +118,7 @@ func TestMoveOfAWholeSite(t *testing.T) {
 
 	s.awaitProtected(s.standby, "web")
 	s.awaitOutput(s.node, "weir migrate finish gw1", "status")
-	testenv.Until(t, "the preview has all groups", func() bool {
-		return strings.Count(declined(t, s.ctx, s.node, 2, "migrate", "finish", "gw1"), ", as ") == 3
-	})
+	wants(t, declined(t, s.ctx, s.node, 2, "migrate", "finish", "gw1"), "gw1/web, as ", "gw1/template, as ", "gw1/main, as ")
 	wants(t, s.weir(s.node, "migrate", "finish", "gw1", "--yes"), "gateway gw1 is revoked", web.image)
 	s.awaitOutput(s.home.Daemon, "is retired", "status")
 	testenv.Until(t, "the old VM is off", func() bool { return s.home.libvirt.Virsh(t, "domstate", "web") == "shut off" })

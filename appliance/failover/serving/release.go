@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/seed"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -44,7 +45,7 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 		return reply, errors.New("no other gateway has taken it")
 	}
 
-	volumes := g.Path.Volumes()
+	volumes, hasContent := g.Path.Volumes(), g.Path.LocalCopy() == intercept.FullCopy
 	if err := g.MarkOutdated(); err != nil { // hosts must not attach meanwhile
 		return reply, err
 	}
@@ -65,17 +66,22 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 
 	a.releasing.Lock()
 	defer a.releasing.Unlock()
-	old := daemon.ReadOldDisks(a.Proc.Config.Data)
+	old := seed.ReadOldDisks(a.Proc.Config.Data)
 
 	var paths []string
 	for _, v := range volumes {
 		path := cmp.Or(v.Image(), intercept.BasePath(dir, v.ID()))
-		old[v.Name()] = []string{path}
+		var copies []string
+		if hasContent { // unlike a VM's image, it is neither encrypted nor based on other files
+			copies = append(copies, path)
+		}
 		for _, d := range seen.GetMachine().GetHome().GetDisks() {
 			if d.GetVolume() == v.Name() && seen.GetMachine().GetKind() == api.SourceVM && filepath.IsAbs(d.GetPath()) {
-				old[v.Name()], path = []string{d.GetPath(), path}, d.GetPath()
+				path = d.GetPath()
+				copies = append(copies, path)
 			}
 		}
+		old[v.Name()] = copies
 
 		reply.Leftovers = append(reply.Leftovers, api.Leftover{Volume: v.Name(), Path: path, Directory: dir})
 		paths = append(paths, path)
@@ -83,7 +89,7 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 
 	// The reply may be lost, and cannot be repeated.
 	a.Proc.Event("info", "move.finished", fmt.Sprintf("group %s has moved for good; its outdated volumes are %s", entry.Name, strings.Join(paths, ", ")))
-	if err := a.Proc.Files.ReplaceJSON(daemon.OldDisksPath(a.Proc.Config.Data), old); err != nil {
+	if err := a.Proc.Files.ReplaceJSON(seed.OldDisksPath(a.Proc.Config.Data), old); err != nil {
 		a.Proc.Log.Warn("cannot record the old disks", "err", err)
 	}
 	return reply, nil

@@ -83,6 +83,9 @@ func (g *Group) connectSettings() {
 		Store:   member[settings.AtProvider]{g.Record, func(f *Record) *settings.AtProvider { return &f.AtProvider }},
 		Paused:  g.providerCopyPaused,
 		AddDisk: g.Disks.Add,
+		HasArrived: func(v *intercept.Volume) bool {
+			return g.Record.Get().Arrival.Inherited && g.Protector() == nil && g.Disks.Wanted(v)
+		},
 	})
 }
 

@@ -25,8 +25,8 @@ func (g *Group) leaveLostCluster() error {
 	return g.Record.Change(func(f *Record) {
 		f.Cluster = ident.ClusterID{}
 
-		// The standby disks of a group that has moved here have become its volumes, so the new
-		// cluster gets no copy of their settings.
+		// The standby disks of a group that has moved here have become its volumes, so it
+		// needs new ones.
 		f.Standby.HadDisk = f.Standby.HadDisk || f.Arrival.Inherited
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -38,6 +39,10 @@ type ProviderCopyOptions struct {
 	Store   Store[AtProvider]
 	Paused  func() bool // reports whether the group is read-only, or is about to be reopened
 	AddDisk func(ctx context.Context, d config.Disk, accept disk.Use) (id string, err error)
+
+	// HasArrived reports whether a volume has come from another gateway, and needs a standby disk
+	// that no protector adds.
+	HasArrived func(*intercept.Volume) bool
 }
 
 // ProviderCopy keeps the copy AtProvider up to date, and restores it.
@@ -111,12 +116,12 @@ func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
 		if err == nil || errors.Is(err, api.ErrUnavailable) || ctx.Err() != nil {
 			return err
 		}
-		c.g.Event("warning", "group.setting_lost", fmt.Sprintf("the provider has not accepted the former %s of group %s: %v", what, c.g.Name, err))
+		c.g.Event("warning", "group.setting_lost", fmt.Sprintf("the provider has not accepted the %s of group %s: %v", what, c.g.Name, err))
 		return nil
 	}
 
 	if r := saved.Retention; r != nil {
-		if err := attempt("retention rule", func(ctx context.Context) error { return c.restoreRetention(ctx, *r, st) }); err != nil {
+		if err := attempt("former retention rule", func(ctx context.Context) error { return c.restoreRetention(ctx, *r, st) }); err != nil {
 			return err
 		}
 		// An operator may change the rule while the disks are retried.
@@ -125,13 +130,36 @@ func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
 		}
 	}
 
-	for _, d := range saved.Disks {
+	for _, d := range slices.Concat(saved.Disks, c.defaultDisks(saved, st)) {
 		if err := attempt("standby disk "+d.Place, func(ctx context.Context) error { return c.restoreDisk(ctx, d, st) }); err != nil {
 			return err
 		}
 	}
 
 	return c.opt.Store.Change(func(f *AtProvider) { f.Lost, f.Retention = false, saved.Retention })
+}
+
+// defaultDisks returns disks in the cluster's standby directory for the volumes that have moved to
+// this gateway. Their former standby disks have become the volumes, so saved lacks them.
+func (c *ProviderCopy) defaultDisks(saved AtProvider, st *rpc.StatusReply) (disks []standbyDisk) {
+	standby := st.GetDefaults().GetStandby()
+	if standby.GetDirectory() == "" {
+		return nil
+	}
+
+	for _, v := range c.g.Path.Volumes() {
+		id := v.ID().String()
+		if !c.opt.HasArrived(v) || slices.ContainsFunc(saved.Disks, func(d standbyDisk) bool { return d.Volume == id }) {
+			continue
+		}
+		disks = append(disks, standbyDisk{
+			Volume: id,
+			Kind:   string(disk.Raw),
+			Place:  api.StandbyFile(standby.GetDirectory(), v.Name(), id),
+			Node:   standby.GetNode(),
+		})
+	}
+	return disks
 }
 
 // restoreRetention extends a rule to the cluster's minimum retention, because a gateway may not set

@@ -80,7 +80,7 @@ func followMove[Out api.Move | api.FinishedMove](c *cobra.Command, r *cli.Remote
 	defer b.Close()
 
 	out, err := client.Follow(c.Context(), d, call, calls.With[api.MoveRequest]{Body: in}, b.Report)
-	if isConnectionLost(err) {
+	if client.IsConnectionLost(err) {
 		return out, api.Advise(fmt.Errorf("%w: the connection to the node was lost before the command had a result", api.ErrUnavailable),
 			"no write is lost; when the node is running again, repeat the command")
 	}
@@ -155,7 +155,7 @@ func showFinished(p *output.Printer, done api.FinishedMove) {
 	if done.Revoked {
 		p.Line("The move is finished, and gateway %s is revoked.", done.Gateway)
 	} else {
-		p.Line("The move is finished. Gateway %s has no right to these groups any more.", done.Gateway)
+		p.Line("The move of these groups is finished, and gateway %s has no right to them any more.", done.Gateway)
 		render.Advice(p, "", api.Step("It is not revoked, because "+done.Remains+". When it is retired, run", "weir cluster revoke "+shell.Word(done.Gateway)))
 	}
 

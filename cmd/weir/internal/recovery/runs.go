@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -102,11 +101,6 @@ func coverageOf(ctx context.Context, d *client.Client, m api.RunMachine, asked t
 	return p.Coverage
 }
 
-// isConnectionLost reports whether the daemon has ended during a call.
-func isConnectionLost(err error) bool {
-	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
-}
-
 // followRun makes a call that executes a run, and prints the report and then the advice. It returns
 // an error unless the run succeeded. asked is the time that selects the points, or zero.
 func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[In, api.Run], in In, asked time.Time, advice func(api.Run) string) error {
@@ -114,7 +108,7 @@ func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call c
 	run, err := client.Follow(c.Context(), d, call, in, b.Report)
 	b.Close()
 
-	if isConnectionLost(err) {
+	if client.IsConnectionLost(err) {
 		return api.Advise(fmt.Errorf("%w: the connection to the daemon was lost before the run had a result", api.ErrUnavailable),
 			"no step is lost; when the daemon is running again, repeat the command to continue the run")
 	} else if err != nil {

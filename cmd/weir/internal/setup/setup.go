@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/doctor"
 	"github.com/weirstor/weir/appliance/setup"
@@ -101,7 +102,17 @@ func joinPair(ctx context.Context, data, token, link string) (warning string, er
 	return joined.Warning, err
 }
 
+// connect sends the warnings and the progress of the set-up to the command's standard error.
+func (o *options) connect(c *cobra.Command) {
+	o.Warn = func(text string) { fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", text) }
+	o.Progress = func() (func(api.Progress), func()) {
+		b := output.NewBar(c.ErrOrStderr(), false)
+		return b.Report, b.Close
+	}
+}
+
 func (o *options) standby(c *cobra.Command, _ []string) error {
+	o.connect(c)
 	changes, err := setup.Standby(c.Context(), o.Options)
 	if err != nil {
 		return err
@@ -118,8 +129,13 @@ func (o *options) standby(c *cobra.Command, _ []string) error {
 	return output.Print(c, false, nil, func(p *output.Printer) {
 		showConsoles(p, c.CommandPath(), setup.StandbyConsoles(c.Context()))
 		p.Line("This standby host is ready. Firewalls must let the source hosts connect to %s.", strings.Join(addresses, " and "))
-		p.Line("Run this line on each source host before %s, and keep it secret:", output.Time(token.Expires))
-		p.Line("  weir setup source - <<< %s", shell.Word(token.Token)) // sudo logs arguments, but not the input
+
+		where, command := "each source host", "weir setup source -" // sudo logs arguments, but not the input
+		if setup.AwaitsNewHome(c.Context()) {
+			where, command = "the host to which the site has moved,", command+" --replace-standby"
+		}
+		p.Line("Run this line on %s before %s, and keep it secret:", where, output.Time(token.Expires))
+		p.Line("  %s <<< %s", command, shell.Word(token.Token))
 	})
 }
 
@@ -134,7 +150,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		}
 	}
 
-	o.Warn = func(text string) { fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", text) }
+	o.connect(c)
 	changes, err := setup.Source(c.Context(), o.Options, token)
 	if err != nil {
 		return err
@@ -151,14 +167,9 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		}
 
 		showConsoles(p, c.CommandPath(), setup.SourceConsoles(c.Context()))
-		if o.ReplaceStandby && !setup.HasLibvirt() {
-			p.Line("This source host uses the new standby host. A volume has no recovery point until it is copied again. To see the progress:")
-			p.Line("  weir status")
-			return
-		}
 		if o.ReplaceStandby {
-			p.Line("This source host uses the new standby host. A machine has no recovery point until it is copied again. To see the progress:")
-			p.Line("  weir protect list")
+			p.Line("This source host uses the new standby host. Volumes and machines have no recovery point until they are copied. To see the progress:")
+			p.Line("  weir status")
 			return
 		}
 

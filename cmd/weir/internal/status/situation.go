@@ -12,7 +12,7 @@ import (
 // repair and for an empty site.
 func situationLines(st api.Status, width int) []string {
 	s := st.Situation
-	if s == nil || s.Stage == api.SiteEmpty || len(s.Machines) == 0 {
+	if s == nil || s.Stage == api.SiteEmpty || (len(s.Machines) == 0 && !st.Retired) {
 		return nil
 	}
 	if s.Stage == api.SiteFailbackStalled && slices.ContainsFunc(st.Failbacks, inHealth(st)) { // the health says the same, and has the advice

@@ -177,7 +177,7 @@ func showStatus(p *output.Printer, s api.Status) {
 	if len(s.Disks) > 0 {
 		p.Line("")
 		render.Disks(p, s.Disks)
-	} else if s.Outage != nil {
+	} else if s.Outage != nil && !s.Retired {
 		p.Line("\ndisks: not known while the cluster is unreachable")
 	}
 

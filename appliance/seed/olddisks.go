@@ -1,4 +1,4 @@
-package daemon
+package seed
 
 import (
 	"path/filepath"
@@ -19,3 +19,6 @@ func ReadOldDisks(data string) (old OldDisks) {
 	}
 	return old
 }
+
+// HasMovedAway reports whether a volume has left the gateway with a data directory for good.
+func HasMovedAway(data string) bool { return len(ReadOldDisks(data)) > 0 }
