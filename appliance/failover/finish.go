@@ -333,8 +333,12 @@ func (f *finishing) otherUse() string {
 
 // settle records the gateway that has a group as its home.
 func (f *finishing) settle(ctx context.Context, g *rpc.GroupStatus) error {
-	// The cluster keeps a live place as an outdated copy, unless the place names the new home.
 	if !describe.Served(g) {
+		if _, err := f.cluster.Ask(ctx, g.GetGatewayName(), serveorder.Request{Action: serveorder.Settle, Group: groupID(g)}); err != nil {
+			return fmt.Errorf("gateway %s has not taken %s over yet, so repeat the command: %w", g.GetGatewayName(), describe.HomeName(g), err)
+		}
+
+		// The cluster keeps a live place as an outdated copy, unless the place names the new home.
 		if _, err := f.cluster.ChangeMachine(ctx, groupID(g), func(m *rpc.MachineRecord) error {
 			if m.GetLive().GetSince() == g.GetMachine().GetLive().GetSince() {
 				m.Live.Gateway = g.GetGatewayName()

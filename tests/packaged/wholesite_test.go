@@ -154,7 +154,7 @@ func (s wholeSite) protectBack() {
 	s.killNext(daemon{s.p1, "gateway"}, daemon{s.gw1, "provider"})
 	s.page.Await("status --check", 0)
 
-	s.p1.run("weir disk list | tee /dev/stderr | grep -cE ' (clean|applying)' | grep -x 4")
+	s.p1.await("weir disk list | grep -c ' clean ' | grep -x 4")
 	s.gw1.run("cksum "+oldDisks, checksums)
 	s.gw1.await("weir status --check")
 

@@ -25,6 +25,7 @@ const (
 
 	Release Action = "release" // give up the outdated copy of a group that was cut over, and keep its files
 	List    Action = "list"    // name the groups that the gateway needs the cluster for
+	Settle  Action = "settle"  // the group of a machine stays at this gateway, so it needs standby disks again
 )
 
 // Request is a node's order for one group.

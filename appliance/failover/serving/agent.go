@@ -177,6 +177,8 @@ func (a *Agent) execute(ctx context.Context, request []byte) (serveorder.Reply, 
 		return a.serve(ctx, in)
 	case serveorder.Release:
 		return a.release(ctx, in.Group)
+	case serveorder.Settle:
+		return serveorder.Reply{}, a.settle(in.Group)
 	case serveorder.List:
 		return a.list(), nil
 	}

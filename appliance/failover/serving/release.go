@@ -95,6 +95,20 @@ func (a *Agent) release(ctx context.Context, id ident.GroupID) (reply serveorder
 	return reply, nil
 }
 
+// settle ends the standby policy none, which a machine gets while it runs on its former standby disks.
+func (a *Agent) settle(id ident.GroupID) error {
+	entry := a.entryOf(id)
+	if entry == nil {
+		return errors.New("it no longer has the group")
+	}
+
+	g, err := entry.Serving()
+	if err != nil || g.Record.Get().Standby.Mode != api.StandbyNone {
+		return err
+	}
+	return g.Disks.ChangePolicy(api.StandbyPolicy{Mode: api.StandbyAuto})
+}
+
 // hostsMax keeps the reply to List small.
 const hostsMax = 32
 
