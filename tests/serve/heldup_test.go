@@ -113,6 +113,10 @@ func TestFailbackWithoutTheServingGateway(t *testing.T) {
 	s.holds(s.uri(s.gw1, "ds"), 3)
 	s.shows(s.p1, "failback ds --status", "canceled; an operator at gateway gw1 declared the serving gateway lost")
 
+	// The stopped gateway still has the file as its volume, with the unsent write.
+	group := s.path("gw2/groups/gw1-main")
+	s.refused(s.gw1, s.printed(out, "disk add"), "is itself a volume", "mv "+group+" "+group+".branch-gone")
+	s.run("mv", group, group+".branch-gone")
 	s.weir(s.gw1, s.printed(out, "disk add"))
 	s.write(s.gw1, "ds", 4)
 	s.holds(s.path("standby/ds.img"), 4)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // CheckNoVolume refuses a file or device that is a volume of a gateway whose data directory lies
@@ -33,8 +34,9 @@ func (s *Process) CheckNoVolume(path string) error {
 		}
 
 		if volume, err := os.Stat(filepath.Join(parent, base)); err == nil && os.SameFile(volume, place) {
-			return fmt.Errorf("%s is itself a volume of group %s at the gateway in %s, and was left unchanged. Name another file",
-				path, group, gateway)
+			dir := filepath.Join(gateway, "groups", group)
+			return fmt.Errorf("%s is itself a volume of group %s at the gateway in %s, and was left unchanged. Name another file. %s",
+				path, group, gateway, shell.Step("Only if that gateway is gone for good, run on the node", shell.Join("mv", dir, dir+".branch-gone")))
 		}
 	}
 	return nil
