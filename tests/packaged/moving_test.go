@@ -292,7 +292,9 @@ func (m *siteMove) protectAgain(oldDisks []string) {
 
 	m.killNext(daemon{m.p1, "gateway"}, daemon{m.gw1, "provider"})
 	m.page.Await("status --check", 0)
-	m.p1.run(fmt.Sprintf("weir disk list | grep -c ' clean ' | grep -x %d", len(m.volumes)))
+	for _, volume := range m.volumes {
+		m.p1.run("weir wait "+volume, "on 1 disk")
+	}
 	if bytes := m.line.Back.Bytes.Load() - before; bytes > webMiB<<20/4 {
 		m.t.Errorf("%d bytes have crossed the line, although the seeds have nearly all data", bytes)
 	}
