@@ -16,6 +16,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
+// ErrNoDisk means that a plain word names neither a file nor a known VM.
+var ErrNoDisk = errors.New("there is no file, device or VM")
+
 // source is a file, a block device or an NBD export.
 type source struct {
 	name        string
@@ -56,9 +59,9 @@ func disksOfVM(ctx context.Context, uri, name string) (sources []source, _ error
 
 	switch {
 	case virt.HasCode(err, libvirt.ErrNoDomain):
-		return nil, fmt.Errorf("there is no file, device or VM %s", shell.Word(name))
+		return nil, fmt.Errorf("%w %s", ErrNoDisk, shell.Word(name))
 	case err != nil && !exists:
-		return nil, fmt.Errorf("there is no file or device %s, and libvirt cannot be asked for such a VM: %w", shell.Word(name), err)
+		return nil, fmt.Errorf("%w %s, as far as is known without libvirt: %w", ErrNoDisk, shell.Word(name), err)
 	case err != nil:
 		return nil, err
 	case len(storage.Disks) == 0:

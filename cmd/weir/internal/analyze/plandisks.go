@@ -1,6 +1,7 @@
 package analyze
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/lab/estimate"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
@@ -17,6 +19,9 @@ func planDisks(c *cobra.Command, disks, links []string, opt estimate.DiskOptions
 	bar.Report(api.Progress{What: "sampling the disks"})
 	forecast, err := estimate.Disks(c.Context(), disks, links, opt)
 	bar.Close()
+	if errors.Is(err, estimate.ErrNoDisk) { // the word may be meant as the name of a recovery plan
+		return cli.FlagError(c, err)
+	}
 	if err != nil {
 		return planError(err)
 	}
