@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
@@ -183,8 +184,15 @@ func errWouldDisconnect(sessions []*Session) error {
 		"nothing was changed. Admit these hosts too. To disconnect them instead, add --yes, or in the console clear \"Keep connected hosts\"")
 }
 
-// disconnectLocked disconnects the sessions that r excludes, and returns their IDs.
+// disconnectLocked disconnects the sessions that r excludes, and returns their IDs. The next write of
+// each other session counts as its first, because r may have ended the sharing.
 func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) (cut []uint64) {
+	for _, p := range t.mu.sessions {
+		if p.Volume == volume {
+			p.firstWrite.Store(new(sync.Once))
+		}
+	}
+
 	for _, p := range t.excludedLocked(volume, r) {
 		p.cut(errors.New("the access rules of the volume have changed"))
 		cut = append(cut, p.ID)

@@ -187,6 +187,31 @@ func TestWhomAnotherWriterMakesStale(t *testing.T) {
 	}
 }
 
+// A live migration ends like this if the old host has lost its link.
+func TestWriteAfterTheEndOfSharingMakesHostsStale(t *testing.T) {
+	dir, lost := t.TempDir(), nbdAt("10.0.0.1")
+	share := func(table *Table, on bool) {
+		t.Helper()
+		if _, err := table.Set(t.Context(), web, "web", Rules{Hosts: []Entry{{Name: "10.0.0.0/24"}}, Sharing: on}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	table := openKept(t, dir)
+	share(table, true)
+	mustSit(t, table, lost).ClaimWrite()
+
+	table = openKept(t, dir)
+	other := mustSit(t, table, nbdAt("10.0.0.2"))
+	other.ClaimWrite()
+	share(table, false)
+	other.ClaimWrite()
+
+	if _, err := sit(t, openKept(t, dir), "web", lost, true); err == nil {
+		t.Error("the host that has missed the write is admitted")
+	}
+}
+
 // The refusal at a clone's name says how to end it, and the status lists the host.
 func TestStaleHostOfAClone(t *testing.T) {
 	dir, host := t.TempDir(), nbdAt("10.0.0.1")

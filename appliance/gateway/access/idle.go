@@ -27,9 +27,10 @@ func (p *Session) ClaimWrite() bool {
 }
 
 // Writing implements nbd.WriteObserver. Unless the volume is shared, the first write of a session
-// makes the other writers stale, all of which are disconnected. That is durable on return.
+// under the present rules makes the other writers stale, all of which are disconnected. That is durable
+// on return.
 func (p *Session) Writing() {
-	p.firstWrite.Do(func() {
+	p.firstWrite.Load().Do(func() {
 		t := p.table
 		t.mu.Lock()
 		if t.mu.sessions[p.ID] == p && p.isRecorded() {

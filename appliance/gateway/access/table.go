@@ -88,10 +88,10 @@ type Session struct {
 	idle atomic.Bool // an initiator that has not written yet; it changes only with the table's mutex held
 
 	host                          hostKey
-	loggedOut, transferred, wrote bool // see Ending
-	hungUp                        bool // see HungUp
-	resumes                       bool // it replaces a lost path of its initiator
-	firstWrite                    sync.Once
+	loggedOut, transferred, wrote bool                      // see Ending
+	hungUp                        bool                      // see HungUp
+	resumes                       bool                      // it replaces a lost path of its initiator
+	firstWrite                    atomic.Pointer[sync.Once] // replaced when the rules change
 }
 
 // onVolume reports whether the client has attached the volume itself, and not a point or a clone.
@@ -263,6 +263,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 		table:  t,
 		cut:    cut,
 	}
+	p.firstWrite.Store(new(sync.Once))
 
 	// The content of an outdated volume is not served, and its hosts must be able to log out.
 	if p.isRecorded() && !c.Outdated {
