@@ -87,6 +87,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 
 	if g.GatewayName == name {
 		allowed.Kind, allowed.EveryMs, allowed.Compared = next.GetKind(), next.GetEveryMs(), next.GetCompared()
+		allowed.UncopiedDisk = next.GetUncopiedDisk()
 		if p := next.GetProtector(); p == "" || p == name {
 			allowed.Protector = p
 		}

@@ -38,3 +38,22 @@ func TestUncopiedDiskPreventsCutover(t *testing.T) {
 	p.await("the disk is excluded", func(s api.Protection) bool { return len(s.Uncopied) == 0 })
 	p.weir("migrate", "cutover", "web")
 }
+
+// The gateway refuses only the cutover of that machine, so the node must not begin with the others.
+//
+//weir:full-only
+func TestUncopiedDiskKeepsTheSiteAtHome(t *testing.T) {
+	s := startFailbackSites(t, testContext(t, 10*time.Minute), nil)
+	s.addVM("web", "raw", 4<<20, textBlocks("web"))
+	s.addStoppedVM("db")
+	s.awaitProtected(s.home, "web")
+
+	shared := "<disk type='file'><driver type='raw'/><source file='" + s.file("shared.raw", make([]byte, 1<<20)) +
+		"'/><target dev='vdb'/><shareable/></disk></devices>"
+	s.home.libvirt.Define(t, strings.Replace(s.home.libvirt.Virsh(t, "dumpxml", "db"), "</devices>", shared, 1))
+	s.home.libvirt.Virsh(t, "start", "db")
+	s.awaitOutput(s.node, "neither copied nor excluded", "machine", "show", "db")
+
+	wants(t, declined(t, s.ctx, s.node, 5, "migrate", "cutover", "gw1", "--yes"), "nothing was changed", "a disk of machine gw1/db")
+	s.expectRunning(s.standby)
+}

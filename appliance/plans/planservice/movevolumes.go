@@ -52,6 +52,9 @@ func (s *Service) CutoverVolumes(ctx context.Context, in api.MoveRequest, report
 	// Nothing may delay the groups that are between the sites.
 	resumes := v.hasBegun()
 	if !resumes {
+		if err := v.checkDisksCopied(); err != nil {
+			return api.Move{}, err
+		}
 		if err := v.checkComplete(ctx); err != nil {
 			return api.Move{}, err
 		}
@@ -118,7 +121,7 @@ func (v *volumeMove) stops() (lines []string) {
 		case g.GetMachine().GetKind() == api.SourceServer:
 			lines = append(lines, describe.HomeName(g)+": the server is frozen and powered off, and then starts here as a VM")
 		default:
-			lines = append(lines, describe.HomeName(g)+": its machine is shut down if it runs, and then starts here")
+			lines = append(lines, describe.HomeName(g)+": its machine is shut down and then starts here, unless it is off")
 		}
 	}
 	return lines
@@ -349,6 +352,19 @@ func (v *volumeMove) hasBegun() bool {
 		last := p.newest(func(r *runRecord) bool { return r.Kind == api.RunMove })
 		return last != nil && (last.unfinished() || slices.ContainsFunc(last.Machines, last.mayBeFenced))
 	})
+}
+
+// checkDisksCopied refuses the move if a machine has a disk that is neither copied nor excluded. Its
+// gateway would refuse the cutover only after the other groups have moved.
+func (v *volumeMove) checkDisksCopied() error {
+	for _, id := range v.ids {
+		if g := v.groups[id]; !leftHome(g) && g.GetMachine().GetUncopiedDisk() {
+			return api.WithAdvice(fmt.Errorf("%w: nothing was changed, because a disk of machine %s is neither copied nor excluded",
+				api.ErrConflict, describe.HomeName(g)),
+				api.Step("to see the disk and the remedy, run on "+g.GetGatewayName(), "weir machine show "+shell.Word(describe.HomeGroup(g))))
+		}
+	}
+	return nil
 }
 
 // checkComplete refuses the move if a group would stay behind for want of data at this site, or
