@@ -116,7 +116,12 @@ func TestMoveOfAWholeSite(t *testing.T) {
 	web.note(web.model, vmtest.ShutdownCounter, []byte{1})
 	s.expectEqual(disk, web.model)
 
+	// Nothing locks the disk of a VM that is off.
+	off := filepath.Join(s.disks, "template-vda.raw")
 	s.awaitProtected(s.standby, "web")
+	s.awaitOutput(s.standby.Daemon, "template-vda", "volume", "list")
+	failsWith(t, s.ctx, s.standby.Daemon, "disk add template-vda raw "+off, "is volume template-vda itself")
+
 	s.awaitOutput(s.node, "weir migrate finish gw1", "status")
 	wants(t, declined(t, s.ctx, s.node, 2, "migrate", "finish", "gw1"), "gw1/web, as ", "gw1/template, as ", "gw1/main, as ")
 	wants(t, s.weir(s.node, "migrate", "finish", "gw1", "--yes"), "gateway gw1 is revoked", web.image)
@@ -133,7 +138,6 @@ func TestMoveOfAWholeSite(t *testing.T) {
 	if list := s.weir(s.node, "machine", "list"); strings.Contains(list, "two-copies") || strings.Contains(list, "moved") {
 		t.Errorf("after the finish, the node lists:\n%s", list)
 	}
-	off := filepath.Join(s.disks, "template-vda.raw")
 	failsWith(t, s.ctx, s.node, "disk add template-vda raw "+off, "is volume template-vda itself")
 }
 

@@ -94,7 +94,7 @@ func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeClon
 		}
 		gateway, _ := s.store.OwnerOf(group)
 		refusal = eachPlace(func(spec disk.Spec) error {
-			return cmp.Or(s.store.CheckUnlisted(spec, gateway), s.store.Claims.Check(spec))
+			return cmp.Or(s.store.CheckUnlisted(spec, gateway), s.store.Claims.Check(spec, false))
 		})
 	} else if who := port.Caller(ctx); who.Role == rights.Gateway { // a dry run, which names no group
 		refusal = eachPlace(func(spec disk.Spec) error { return s.store.CheckUnlisted(spec, who.Name) })

@@ -39,8 +39,8 @@ type claim struct {
 }
 
 // Check returns disk.ErrPlace if the place of s belongs to a gateway that has no connection with
-// the group of s, or if it has become a volume.
-func (c *Claims) Check(s disk.Spec) error {
+// the group of s, or if it has become a volume. isNew is set for a standby disk that is being added.
+func (c *Claims) Check(s disk.Spec, isNew bool) error {
 	place, empty := identify(s)
 	var old claim
 	err := durable.ReadJSON(c.path(place), claimBytesMax, &old)
@@ -56,7 +56,7 @@ func (c *Claims) Check(s disk.Spec) error {
 	related := old.Group == s.Group
 	var volumes []*rpc.MachineDisk
 	c.read(func(st *meta.State) {
-		volumes = volumeFiles(st, old.Group, s.Group)
+		volumes = volumeFiles(st, old.Group, s.Group, isNew)
 		_, owner := st.Owner(s.Group)
 		related = related || owner != "" && (owner == old.Gateway || st.HasOwned(old.Group, owner))
 	})
@@ -77,12 +77,15 @@ func (c *Claims) Check(s disk.Spec) error {
 // volumeFiles returns the disks that a group's gateway uses as its volumes, as far as they are closed
 // to the group asking. The gateway locks them only while it runs. A failback needs the disks of its
 // own group.
-func volumeFiles(st *meta.State, group, asking ident.GroupID) []*rpc.MachineDisk {
+func volumeFiles(st *meta.State, group, asking ident.GroupID, isNew bool) []*rpc.MachineDisk {
 	m := st.MachineRecord(group)
+	home := m.GetHome().GetGateway()
 	switch _, owner := st.Owner(group); {
-	case m.GetLive() == nil && m.GetHome().GetGateway() == owner:
+	case m.GetLive() == nil && home == owner:
 		return m.GetHome().GetDisks()
 	case m.GetLive().GetGateway() == owner && group != asking:
+		return m.GetLive().GetDisks()
+	case isNew && m.GetKind() != "" && home != "" && owner != "" && owner != home: // a VM that is off holds no lock
 		return m.GetLive().GetDisks()
 	}
 	return nil

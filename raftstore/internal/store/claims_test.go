@@ -73,7 +73,7 @@ func TestClaimsKeepOtherGatewaysOut(t *testing.T) {
 		{"another gateway's export", 3, "nbd://san.example:10809/a", false},
 		{"a free export", 3, "nbd://san.example/b", true},
 	} {
-		if err := claims.Check(spec(c.group, c.place)); c.allowed && err != nil || !c.allowed && !errors.Is(err, disk.ErrPlace) {
+		if err := claims.Check(spec(c.group, c.place), true); c.allowed && err != nil || !c.allowed && !errors.Is(err, disk.ErrPlace) {
 			t.Errorf("%s: %v, want allowed %v", c.name, err, c.allowed)
 		}
 	}

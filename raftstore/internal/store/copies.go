@@ -155,7 +155,7 @@ func (s *Store) allowPlace(st disk.Spec, isNew bool) error {
 	if err := s.opt.DiskPlaces.Allow(st); err != nil {
 		return err
 	}
-	return s.Claims.Check(st)
+	return s.Claims.Check(st, isNew)
 }
 
 // InspectPlace describes the place of a disk that has not been added. It reveals nothing about a
