@@ -265,7 +265,8 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 		w.atNode(unserved[0].Live.Node)
 	case len(moved) > 0:
 		w = v.about(api.SiteMoved, "info", moved)
-		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."
+		w.Text = sentence(w.machines("was", "were") + " moved to the standby site")
+		w.Advice = w.standbyAdvice() + "Finish the move at the standby site. Until then, a failback reverses it."
 		w.failBack(api.StepFailBack, "Fail back")
 		if st.Role == api.RoleProvider && moved[0].Protector != "" {
 			w.Advice = w.standbyAdvice() + "Check the applications, and finish the move. Until then, a failback reverses it."
