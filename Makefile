@@ -19,7 +19,7 @@ HOST_ROUNDS   ?= 100
 RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
 # The tables that `make bench` measures, and the number of turns that each contender takes.
-BENCH_JOBS    ?= site link-speed way-back link databases replay migration life cells pgbench journal class-paths demo
+BENCH_JOBS    ?= link-speed way-back link databases replay migration life cells pgbench journal class-paths demo
 BENCH_ROUNDS  ?= 3
 # Duration of each test of `make fuzz`, and the packages whose tests it runs.
 FUZZ_TIME     ?= 5s
@@ -137,7 +137,6 @@ bench: build packages ## measure the tables of docs/dev/benchmarks.md, or only t
 bench-%:
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds $(BENCH_ROUNDS) $(BENCH_FLAGS) -out docs/dev/benchmarks.md $*
 
-bench-site:       BENCH_ROUNDS = 1
 bench-link-speed: BENCH_ROUNDS = 1
 bench-link:       BENCH_ROUNDS = 1
 bench-databases:  BENCH_FLAGS = -seconds 60 -cell 'default$$|(pages|WAL|btrfs|zstd)$$'
