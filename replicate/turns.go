@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/blocksample"
 )
 
@@ -48,6 +49,9 @@ type turnTaker struct {
 	alongside bool      // it leaves most of the link to others, and so rests without waiting
 	remainder int64     // bytes that it may still send, having passed the turn on just before its end
 	reached   time.Time // when the provider last answered the group
+
+	// interrupted is the commit after which an earlier process has uploaded a part of an epoch, or nil.
+	interrupted *ident.Point
 }
 
 func newTurnTaker(opt Options) *turnTaker {
@@ -105,12 +109,31 @@ func (t *turnTaker) bytesLeft() (n int64) {
 	return n
 }
 
+// reclaim asks for the turn if an earlier process was uploading the group's first copy. The provider
+// finds no duplicates in that upload until it is committed, so it goes first. It asks before any
+// session is open, because the first copy to ask begins an epoch.
+func (t *turnTaker) reclaim() {
+	if len(t.group.SavedProgress()) == 0 || t.bytesLeft() == 0 {
+		return
+	}
+
+	committed := t.group.Ledger().Committed
+	t.queue.mu.Lock()
+	t.interrupted = &committed
+	t.queue.mu.Unlock()
+	t.ask(false)
+}
+
 // ask implements intercept.AskTurn.
 func (t *turnTaker) ask(round bool) bool {
-	left, throttled, now := t.bytesLeft(), t.throttled(), time.Now()
+	left, throttled, committed, now := t.bytesLeft(), t.throttled(), t.group.Ledger().Committed, time.Now()
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
+	if t.interrupted != nil && *t.interrupted == committed {
+		left = 0
+	}
 
 	t.left = left
 	skips := round && t.skips.Load() > 0

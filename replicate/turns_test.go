@@ -287,6 +287,21 @@ func TestSmallestFirstCopyGoesFirst(t *testing.T) {
 	s.awaitOrder("small", "medium", "large")
 }
 
+// The packs of the interrupted epoch are at the provider, where the smaller copy would not find them.
+func TestInterruptedFirstCopyGoesFirst(t *testing.T) {
+	s := newSite(t)
+	large := s.group("large").machine(s.noise(4<<20), intercept.FullCopy)
+	path := large.rig.group
+	e, err := path.Next(t.Context())
+	s.must(err)
+	s.must(path.SaveProgress(e, [][]byte{[]byte("{}")}, 0))
+	path.MarkUnresolved(e)
+
+	s.group("small").adopt(s.noise(2 << 20)).startBlocked()
+	large.start()
+	s.awaitOrder("large")
+}
+
 func TestSmallFirstCopyDoesNotWaitForALongEpoch(t *testing.T) {
 	s := newSite(t)
 	s.group("large").adopt(s.noise(2 << 20)).startBlocked()

@@ -50,6 +50,8 @@ func (r *Remote) AwaitIngested(ctx context.Context, p ident.Point) error {
 // holdTurns ends each turn of the group at the right time, and leaves the queue when ctx ends.
 func (s *Shipper) holdTurns(ctx context.Context) {
 	defer s.turn.leave()
+	s.turn.reclaim()
+
 	for {
 		select {
 		case <-ctx.Done():
