@@ -53,8 +53,8 @@ type EndObserver interface {
 
 // WriteObserver is an Attachment that needs to know that its client changes the device.
 type WriteObserver interface {
-	// Writing is called before the client's first write, trim or zeroing is answered. It may be
-	// called more than once, from any goroutine.
+	// Writing is called before writes, trims or zeroings of the client are answered, from any
+	// goroutine. It must usually be cheap.
 	Writing()
 }
 

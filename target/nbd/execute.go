@@ -183,11 +183,13 @@ func (c *conn) count(tally *requestCounts) {
 	if tally.written > 0 {
 		c.stats.written.Add(tally.written)
 	}
-	if tally.modified && !c.stats.modified.Load() {
+	if tally.modified {
 		if o, ok := c.attachment.(WriteObserver); ok {
 			o.Writing()
 		}
-		c.stats.modified.Store(true)
+		if !c.stats.modified.Load() {
+			c.stats.modified.Store(true)
+		}
 	}
 	if tally.read > 0 {
 		c.stats.read.Add(tally.read)

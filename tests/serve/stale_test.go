@@ -475,9 +475,11 @@ func TestStaleHostsAfterAnotherWriter(t *testing.T) {
 	s.must(s.gw1.Kill())
 
 	s.gw1 = s.start(s.gw1.Spec)
-	s.weir(s.gw1, "volume access set ds --sharing off")
 	overNBD, err := nbdclient.Dial(s.gw1.Addresses.NBD, hosts.export)
 	s.must(err)
+	s.must(overNBD.WriteAt(make([]byte, 4096), 0, true)) // while the volume is shared
+
+	s.weir(s.gw1, "volume access set ds --sharing off")
 	s.must(errors.Join(overNBD.WriteAt(make([]byte, 4096), 0, true), overNBD.Close()))
 
 	if _, overISCSI := hosts.connect(s.gw1); overISCSI == nil {
